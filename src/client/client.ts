@@ -99,7 +99,10 @@ interface PartitionAccess {
 }
 
 /** What a node gives to the client that forwards its own requests. */
-interface NodeClientParts extends Pick<ClientContext, 'cluster' | 'secure' | 'onStoreCall'> {
+interface NodeClientParts extends Pick<
+  ClientContext,
+  'cluster' | 'secure' | 'onStoreCall' | 'ofNode'
+> {
   readonly endpoints: () => readonly string[]
   readonly options: ClientContext['options'] & Pick<ClientContext, 'connectTimeoutMs'>
 }

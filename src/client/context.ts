@@ -1,3 +1,4 @@
+import type { Duplex } from 'node:stream'
 import type tls from 'node:tls'
 
 import { ClustorError } from '../base/errors.js'
@@ -19,6 +20,16 @@ export interface ClientContext {
   readonly random: Random
   /** Tells a node that its program uses `keyValue`. */
   readonly onStoreCall?: (partition: string) => void
+  /** Only for the client with which a node forwards its own requests. */
+  readonly ofNode?: NodeRoutes
+}
+
+/** How a node reaches itself and its peers. */
+interface NodeRoutes {
+  /** Null for an endpoint that needs a socket. */
+  connectInMemory(endpoint: string): Duplex | null
+  /** The endpoint of the member that a refusal names; null if it names none that is known. */
+  endpointNamedBy(refusal: ClustorError): string | null
 }
 
 /** The client was closed before the answer came. */

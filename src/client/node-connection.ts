@@ -64,6 +64,7 @@ export class NodeConnection {
   readonly #channels = new Map<string, number>()
   readonly #pending = new PendingRequests<PendingRequest>()
   readonly #startedMs: number
+  readonly #isInMemory: boolean
   #lastError: { readonly bytes: Buffer; readonly error: ClustorError } | null = null
   /** How long a node that owes an answer may be silent. */
   #silenceMsMax = 0
@@ -77,7 +78,9 @@ export class NodeConnection {
     this.address = address
     this.#context = context
     this.#startedMs = context.timers.now()
-    const raw = dialSocket(parsePlace(address), context.secure?.(), () => this.#sayHello())
+    const inMemory = context.ofNode?.connectInMemory(address) ?? null
+    const raw =
+      inMemory ?? dialSocket(parsePlace(address), context.secure?.(), () => this.#sayHello())
     this.#socket = new FramedSocket(raw, context.timers, {
       onBody: (body) => this.#onWelcome(body),
       onClose: (error) => this.#onClose(withResolvedAddress(error, address)),
@@ -86,6 +89,8 @@ export class NodeConnection {
     this.#deadline = context.timers.after(context.connectTimeoutMs, () =>
       this.close(new ClustorError('ERR_TIMEOUT', `${address} timed out while connecting`)),
     )
+    this.#isInMemory = inMemory !== null
+    if (this.#isInMemory) this.#sayHello()
   }
 
   get ready(): boolean {
@@ -112,6 +117,11 @@ export class NodeConnection {
 
   get closed(): Promise<void> {
     return this.#socket.whenClosed
+  }
+
+  /** Whether the node's process still exists, even if it does not answer. */
+  isNodeRunning(): Promise<boolean> {
+    return this.#isInMemory ? Promise.resolve(true) : isListening(this.address)
   }
 
   addUser(user: ConnectionUser): void {
@@ -150,7 +160,7 @@ export class NodeConnection {
   }
 
   #sayHello(): void {
-    const { cluster, isProbe } = this.#context
+    const { cluster, isProbe, ofNode } = this.#context
     this.#socket.writer.frame(
       encodeGreeting('hello', {
         ...protocolVersions,
@@ -158,6 +168,7 @@ export class NodeConnection {
         cluster,
         histories: true,
         ...(isProbe && { probe: true }),
+        ...(ofNode && { forwarder: true }),
       }),
     )
   }
@@ -244,7 +255,7 @@ export class NodeConnection {
     const closeUnless = (isRunning: boolean): void => {
       if (!isRunning) this.close(error)
     }
-    isListening(this.address).then(closeUnless, () => this.close(error))
+    this.isNodeRunning().then(closeUnless, () => this.close(error))
   }
 
   #tellEnded(error: ClustorError): void {

@@ -5,7 +5,6 @@ import type { Outcome } from '../base/errors.js'
 import { Fifo } from '../base/fifo.js'
 import type { LogIndex } from '../base/ids.js'
 import { LinkedList } from '../base/linked-list.js'
-import { isListening } from '../transport/probe.js'
 import type { CallOptions } from '../transport/wire/call-options.js'
 import type { RequestTag } from '../transport/wire/client-codec.js'
 import type { FrameWriter } from '../transport/wire/frame-writer.js'
@@ -224,7 +223,7 @@ class Request implements PendingRequest {
   deadlineMs: number
   readonly #overtimeEndMs: number
   /** The nodes that have got it and have not answered; null unless it has `overtimeMs`. */
-  readonly #owingNodes: Set<string> | null
+  readonly #owingNodes: Map<string, NodeConnection> | null
   readonly #repeatable: RepeatableRequest
   readonly #queue: RequestQueue
   readonly #resolve: (answered: Answered) => void
@@ -252,7 +251,7 @@ class Request implements PendingRequest {
     const { overtimeMs = 0 } = repeatable
     this.deadlineMs = deadlineMs
     this.#overtimeEndMs = deadlineMs + overtimeMs
-    this.#owingNodes = overtimeMs > 0 ? new Set() : null
+    this.#owingNodes = overtimeMs > 0 ? new Map() : null
     this.#repeatable = repeatable
     this.#queue = queue
     this.#resolve = resolve
@@ -312,7 +311,7 @@ class Request implements PendingRequest {
     const tag = connection.begin(this.#repeatable.partition, this)
     this.#connection = connection
     this.#request = tag.request
-    this.#owingNodes?.add(connection.address)
+    this.#owingNodes?.set(connection.address, connection)
     this.#repeatable.write(connection.writer, tag, this)
   }
 
@@ -337,7 +336,7 @@ class Request implements PendingRequest {
       return
     }
     this.deadlineMs = Math.min(nowMs + overtimeCheckMs, this.#overtimeEndMs)
-    const probes = Array.from(this.#owingNodes, (address) => isListening(address))
+    const probes = Array.from(this.#owingNodes.values(), (each) => each.isNodeRunning())
     Promise.all(probes).then(
       (areListening) => {
         if (!areListening.includes(true)) this.end(error)

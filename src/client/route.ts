@@ -96,7 +96,7 @@ export class Route implements ConnectionUser {
     this.#connection = null
     connection.removeUser(this)
     this.#noteFailure(connection, error)
-    const hint = hintOf(error)
+    const hint = this.#context.ofNode?.endpointNamedBy(error) ?? hintOf(error)
     if (
       hint !== null &&
       ![connection.address, this.#failedAddress, ...this.#hints].includes(hint)

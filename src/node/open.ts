@@ -15,6 +15,7 @@ import { ControlFeeds } from './control/control-feeds.js'
 import { Membership } from './control/membership.js'
 import { AnchorExchange } from './members/anchor-exchange.js'
 import { WriteTelemetry } from './observe/write-telemetry.js'
+import { ForwardedRequests } from './serve/forwarded-requests.js'
 import { Forwarder } from './serve/forwarder.js'
 import type { PathPins } from '../os/pinned-paths.js'
 import { openFoundation } from './foundation.js'
@@ -90,6 +91,7 @@ async function openOn(
     onCall: (request, assertAwaited) => calls.answer(request, assertAwaited),
     onWanted: (name) => parts.host.sleepers.wake(name, 'peer'),
     onPull: (request) => parts.host.serveSnapshot(request),
+    onForwarder: (socket, hello, caller) => parts.forwarded.welcomePeer(socket, hello, caller),
     introduce: () => parts.membership.contact.introduce(),
     onHello: (hello) => parts.membership.contact.greet(hello),
     onProblem: (error) => {
@@ -115,6 +117,7 @@ export class NodeParts {
   readonly membership: Membership
   readonly guard: CallGuard
   readonly forwarder: Forwarder
+  readonly forwarded: ForwardedRequests
   readonly host: PartitionHost
   readonly cluster: ClusterParts
   readonly typed: TypedPartitions
@@ -146,9 +149,9 @@ export class NodeParts {
       assertServes: (call) => assertServes(config.nodeId, membership.phase, call),
     })
 
+    this.forwarded = new ForwardedRequests(base, () => this.#clients?.forwarded ?? null)
     const forwarder = (this.forwarder = new Forwarder({
-      ...base,
-      ownAddress: () => this.#clientAddress,
+      ...{ ...base, transport, forwarded: this.forwarded },
       onStoreCall: (name) => this.host.handles.forget(name),
     }))
     const nameOf = (replica: ReplicaId): string | null => members.addressOf(replica)?.node ?? null

@@ -60,6 +60,14 @@ export function admitSocket(socket: tls.TLSSocket, rules: AdmissionRules): Admit
     })
   }
   if (!socket.authorized) return refuse(untrusted(certificate, String(socket.authorizationError)))
+  return admitCertificate(certificate, rules)
+}
+
+/** The same for a certificate whose authority is trusted. */
+export function admitCertificate(certificate: X509Certificate, rules: AdmissionRules): Admitted {
+  const refuse = (problem: CertificateProblem): never => {
+    throw certificateError(problem, rules.own)
+  }
   // An HTTP connection may outlive the certificate of its handshake.
   if (Date.parse(certificate.validTo) < Date.now()) return refuse(untrusted(certificate, 'EXPIRED'))
   if (rules.isRevoked(plainSerial(certificate.serialNumber))) {
@@ -69,7 +77,8 @@ export function admitSocket(socket: tls.TLSSocket, rules: AdmissionRules): Admit
   return callerOf(certificate, rules) ?? refuse(unknownName(certificate, rules))
 }
 
-function callerOf(certificate: X509Certificate, rules: AdmissionRules): Admitted | null {
+/** Whom a certificate names, whether or not it is valid; null for nobody with a role. */
+export function callerOf(certificate: X509Certificate, rules: AdmissionRules): Admitted | null {
   const validUntilMs = Date.parse(certificate.validTo)
   const identity = identityOf(certificate)
   if (identity?.cluster === rules.cluster) {

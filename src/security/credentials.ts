@@ -1,13 +1,14 @@
 import { sign, X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
+import type { Duplex } from 'node:stream'
 import tls from 'node:tls'
 import { ClustorError, messageOf } from '../base/errors.js'
 import { withLastingPaths, withOrdinaryPaths, withPaths } from '../os/absolute-paths.js'
 import { PathPins, readablePaths } from '../os/pinned-paths.js'
 import type { TlsSettings } from '../config/tls-settings.js'
 import type { Admitted, AdmissionRules, LegacyRules } from './admission.js'
-import { admitSocket } from './admission.js'
+import { admitCertificate, admitSocket, callerOf } from './admission.js'
 import { certificateName, identityOf, namesOf, plainSerial } from './certificate.js'
 import type { CallerRole, Identity } from './identity.js'
 import { completeRenewal } from './next-key.js'
@@ -47,7 +48,7 @@ interface Material {
 interface WatchedConnection {
   readonly serial: string
   readonly end: () => void
-  readonly socket: tls.TLSSocket
+  readonly socket: Duplex
   readonly names: readonly string[]
 }
 
@@ -191,7 +192,11 @@ export class Credentials {
   /** Ends a connection as soon as the certificate of the other side is revoked, or its role changes. */
   watch(socket: tls.TLSSocket, end: () => void = () => socket.destroy()): void {
     const certificate = socket.getPeerX509Certificate()
-    if (certificate === undefined) return
+    if (certificate !== undefined) this.watchCertificate(certificate, socket, end)
+  }
+
+  /** @internal The same for a connection that was admitted with this certificate without TLS. */
+  watchCertificate(certificate: X509Certificate, socket: Duplex, end: () => void): void {
     const watched = {
       serial: plainSerial(certificate.serialNumber),
       names: namesOf(certificate),
@@ -263,15 +268,17 @@ export class Credentials {
 
   /** Says who is at the other end of an accepted connection. @throws ERR_CERTIFICATE */
   admit(socket: tls.TLSSocket, legacy?: LegacyRules): Admitted {
-    const rules: AdmissionRules = {
-      cluster: this.cluster,
-      own: this.certificate,
-      nodes: this.#nodes,
-      isRevoked: (serial) => this.#isRevoked(serial),
-      roleOf: (name) => this.#roles.get(name) ?? null,
-      legacy,
-    }
-    return admitSocket(socket, rules)
+    return admitSocket(socket, this.#rules(legacy))
+  }
+
+  /** @internal Says who this node is to its peers. @throws ERR_CERTIFICATE if they would refuse it. */
+  admitSelf(): Admitted {
+    return admitCertificate(this.certificate, this.#rules())
+  }
+
+  /** @internal The name by which its peers know this node, also when they refuse it; undefined if they know none. */
+  ownName(): string | undefined {
+    return callerOf(this.certificate, this.#rules())?.name
   }
 
   /** Adds an owner. The files are watched until every owner has called `close`. */
@@ -303,6 +310,17 @@ export class Credentials {
 
   #isRevoked(serial: string): boolean {
     return this.#material.revoked.has(serial) || this.#revoked.has(serial)
+  }
+
+  #rules(legacy?: LegacyRules): AdmissionRules {
+    return {
+      cluster: this.cluster,
+      own: this.certificate,
+      nodes: this.#nodes,
+      isRevoked: (serial) => this.#isRevoked(serial),
+      roleOf: (name) => this.#roles.get(name) ?? null,
+      legacy,
+    }
   }
 
   #endRevoked(): void {

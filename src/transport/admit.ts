@@ -1,4 +1,5 @@
 import type net from 'node:net'
+import type { Duplex } from 'node:stream'
 import { TLSSocket } from 'node:tls'
 
 import { ClustorError } from '../base/errors.js'
@@ -48,10 +49,26 @@ export function endWhenRevoked(
   credentials: Credentials | undefined,
 ): void {
   if (!(raw instanceof TLSSocket)) return
-  credentials?.watch(raw, () => {
-    const message = 'the certificate used for this connection was revoked'
-    socket.refuse(new ClustorError('ERR_CERTIFICATE', message, { fields: { check: 'revoked' } }))
-  })
+  credentials?.watch(raw, () => refuseRevoked(socket))
+}
+
+/** Admits a node's connection to itself as its peers would: with its certificate, for as long as that is valid. @throws ERR_CERTIFICATE */
+export function admitSelf(
+  raw: Duplex,
+  socket: FramedSocket,
+  credentials: Credentials,
+  timers: Timers,
+): Admitted {
+  const caller = credentials.admitSelf()
+  const ending = endWithCertificate(socket, caller, timers)
+  raw.once('close', () => ending.cancel())
+  credentials.watchCertificate(credentials.certificate, raw, () => refuseRevoked(socket))
+  return caller
+}
+
+function refuseRevoked(socket: FramedSocket): void {
+  const message = 'the certificate used for this connection was revoked'
+  socket.refuse(new ClustorError('ERR_CERTIFICATE', message, { fields: { check: 'revoked' } }))
 }
 
 function endWithCertificate(socket: FramedSocket, caller: Admitted, timers: Timers): Timer {

@@ -119,7 +119,8 @@ for (const fault of Object.keys(faults) as Fault[]) {
     const crowd = await start(t, { knowsThird: false })
     await stall(t, crowd, fault)
     await crowd.open('n3')
-    await until(() => (crowd.status('n3', 'p')?.leader ?? null) !== null)
+    // Soon afterwards, n1 records it with the help of its reserve, and begins to hand over.
+    while ((crowd.status('n3', 'p')?.leader ?? null) === null) await pause(1)
 
     crowd.kill('n3')
 

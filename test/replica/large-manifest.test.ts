@@ -7,7 +7,8 @@ import { piecesOf } from '../../src/replica/snapshots/installation.js'
 import { fetchManifest } from '../../src/replica/snapshots/manifest-pieces.js'
 import type { StoredSnapshot } from '../../src/snapshot/stored-snapshot.js'
 import { TcpPeerTransport } from '../../src/transport/peer/peer-transport.js'
-import { openPull, pieceBytesMax } from '../../src/transport/peer/pull.js'
+import { openPull } from '../../src/transport/peer/pull.js'
+import { pieceBytesMax } from '../../src/transport/peer/pull-frames.js'
 import { decodeFrames } from '../../src/wal/native-replica-log.js'
 
 // That of a state of 24 GiB fills one frame.

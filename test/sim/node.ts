@@ -6,7 +6,7 @@ import type { PartitionStorage } from '../../src/node/replicas/partition-storage
 import { Replica } from '../../src/replica/replica.js'
 import type { PartitionStatus } from '../../src/replica/status/partition-status.js'
 import type { ReplicaSettings } from '../../src/replica/settings.js'
-import type { PieceSource } from '../../src/transport/peer/pull.js'
+import type { PieceSource } from '../../src/transport/peer/pull-frames.js'
 import type { PeerMessage } from '../../src/transport/wire/message-codec.js'
 import { copied, lendingTo } from '../support/lent-frames.js'
 import { SimulatedClock, stepMs } from './clock.js'

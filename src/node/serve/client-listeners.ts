@@ -1,19 +1,22 @@
 import type { ClustorError } from '../../base/errors.js'
 import type { NodeConfig } from '../../config/node-config.js'
+import { systemTimers } from '../../os/timers.js'
 import type { Credentials } from '../../security/credentials.js'
 import type { ResourceUse } from '../../telemetry/resource-table.js'
 import type { ClientService } from '../../transport/wire/client-service.js'
+import { ClientConnections } from '../../transport/server/client-connections.js'
 import { ClientServer } from '../../transport/server/client-server.js'
 import type { DirectoryClaim } from './directory-claim.js'
 import { listenLocally } from './local-listener.js'
 import { groupOptions } from '../common/option-groups.js'
 
-/** The ways by which clients reach a node: the network's, and that of its own machine. */
+/** The ways by which clients reach a node: the network's, that of its own machine, and that of the members' forwarders. */
 export class ClientListeners {
   readonly #servers: readonly ClientServer[]
   readonly #closing: AbortController
   /** Empty without a client port. */
   readonly address: string
+  readonly forwarded: ClientConnections
 
   /** @throws ERR_IO when the address cannot be had. */
   static async open(
@@ -41,10 +44,22 @@ export class ClientListeners {
       service: { ...service, status },
     })
     const servers = [server, local].filter((each) => each !== null)
-    return new ClientListeners(server?.address ?? '', servers, closing)
+    const forwarded = new ClientConnections({
+      service,
+      options,
+      timers: systemTimers,
+      onProblem: report,
+    })
+    return new ClientListeners(server?.address ?? '', servers, forwarded, closing)
   }
 
-  private constructor(address: string, servers: readonly ClientServer[], closing: AbortController) {
+  private constructor(
+    address: string,
+    servers: readonly ClientServer[],
+    forwarded: ClientConnections,
+    closing: AbortController,
+  ) {
+    this.forwarded = forwarded
     this.#closing = closing
     this.address = address
     this.#servers = servers
@@ -52,7 +67,7 @@ export class ClientListeners {
 
   /** Each listener has its own limits. */
   resources({ clientConnectionsMax, subscriptionsMax }: NodeConfig['options']): ResourceUse[] {
-    return this.#servers.flatMap((server) => [
+    return [...this.#servers, this.forwarded].flatMap((server) => [
       { resource: 'connections', used: server.connectionCount, limit: clientConnectionsMax },
       { resource: 'subscriptions', used: server.subscriptionCount, limit: subscriptionsMax },
     ])
@@ -60,6 +75,7 @@ export class ClientListeners {
 
   async close(): Promise<void> {
     this.#closing.abort()
+    this.forwarded.close()
     await Promise.all(this.#servers.map((server) => server.close()))
   }
 }

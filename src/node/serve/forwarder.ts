@@ -1,12 +1,13 @@
 import { clientOfNode } from '../../client/client.js'
 import type { Client } from '../../client/client.js'
 import { ClustorError } from '../../base/errors.js'
+import type { ReplicaId } from '../../base/ids.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import type { Credentials } from '../../security/credentials.js'
-import { formatSocketFile } from '../../transport/sockets.js'
+import type { TcpPeerTransport } from '../../transport/peer/peer-transport.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
-import { localSocketOf } from './directory-claim.js'
 import { probeAddress } from '../../client/probe-address.js'
+import type { ForwardedRequests } from './forwarded-requests.js'
 
 /** What the forwarder needs from its node. */
 export interface ForwarderPorts {
@@ -15,14 +16,17 @@ export interface ForwarderPorts {
   readonly signal: AbortSignal
   readonly members: ClusterMembers
   readonly credentials: Credentials | undefined
-  /** Where this node listens for clients. */
-  readonly ownAddress: () => string
+  readonly transport: Pick<TcpPeerTransport, 'callAddressOf'>
+  readonly forwarded: Pick<ForwardedRequests, 'connectToSelf'>
   /** See ClientContext. */
   readonly onStoreCall: (partition: string) => void
 }
 
 /** Carries a node's own requests to the leader of a partition, wherever that is. It speaks the client protocol with the node's
- *  certificate, so retries, sessions and flow control are those of a remote client, and nodes of every release serve it. */
+ *  certificate, so retries, sessions and flow control are those of a remote client, and nodes of every release serve it.
+ *
+ *  It reaches its own node in memory, and a peer at the peer port. Only a peer that is older, or that this node could not dial, is
+ *  called at its client port. */
 export class Forwarder {
   readonly #ports: ForwarderPorts
   #client: Client | null = null
@@ -35,13 +39,17 @@ export class Forwarder {
   /** Connects when it is first used, and follows the members of the cluster. @throws ERR_CLOSED */
   get client(): Client {
     if (this.#isClosed) throw new ClustorError('ERR_CLOSED', 'the node was closed')
-    const { config, credentials } = this.#ports
+    const { config, credentials, forwarded } = this.#ports
     this.#client ??= clientOfNode({
       endpoints: () => this.#endpoints(),
       cluster: config.cluster,
       options: config.options,
       onStoreCall: this.#ports.onStoreCall,
       secure: credentials && (() => credentials.dialOptions()),
+      ofNode: {
+        connectInMemory: (address) => (address === this.#self ? forwarded.connectToSelf() : null),
+        endpointNamedBy: (error) => this.#endpointNamedBy(error),
+      },
     })
     return this.#client
   }
@@ -62,12 +70,31 @@ export class Forwarder {
     await this.#client?.close()
   }
 
+  /** The endpoint that stands for this node. It is no address, because other machines may use each of this node's. */
+  get #self(): string {
+    return `${this.#ports.config.nodeId} (this node)`
+  }
+
   #endpoints(): readonly string[] {
-    const { members, ownAddress } = this.#ports
-    const others = members.peers.flatMap(
-      ({ replica }) => members.addressOf(replica)?.clientAddress ?? [],
+    const others = this.#ports.members.peers.map(({ replica }) => this.#endpointOf(replica))
+    return [this.#self, ...others.filter((endpoint) => endpoint !== null)]
+  }
+
+  #endpointOf(replica: ReplicaId): string | null {
+    const { transport, members } = this.#ports
+    const address = transport.callAddressOf(replica) ?? members.addressOf(replica)?.clientAddress
+    return address === undefined || address === '' ? null : address
+  }
+
+  #endpointNamedBy({ fields: { leader, leaderHint } }: ClustorError): string | null {
+    const { members, config } = this.#ports
+    if (leader === config.nodeId) return this.#self
+    const named = members.peers.find(({ node, replica }) =>
+      typeof leader === 'string'
+        ? node === leader
+        : members.addressOf(replica)?.clientAddress === leaderHint,
     )
-    const own = ownAddress() || formatSocketFile(localSocketOf(this.#ports.config.dataDir))
-    return [own, ...others.filter((address) => address !== '')]
+    if (named !== undefined) return this.#endpointOf(named.replica)
+    return leaderHint === members.addressOf(members.self)?.clientAddress ? this.#self : null
   }
 }

@@ -14,7 +14,14 @@ export function listenForPeers(
   { self, peers }: ClusterMembers,
   handlers: Pick<
     PeerTransportOptions,
-    'onCall' | 'onPull' | 'onWanted' | 'onProblem' | 'credentials' | 'introduce' | 'onHello'
+    | 'onCall'
+    | 'onPull'
+    | 'onForwarder'
+    | 'onWanted'
+    | 'onProblem'
+    | 'credentials'
+    | 'introduce'
+    | 'onHello'
   >,
 ): Promise<TcpPeerTransport> {
   return TcpPeerTransport.listen({

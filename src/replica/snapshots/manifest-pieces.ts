@@ -2,8 +2,8 @@
 import type { ReplicaId } from '../../base/ids.js'
 import type { SnapshotManifest } from '../../snapshot/manifest.js'
 import { parseManifest } from '../../snapshot/stored-snapshot.js'
-import { pieceBytesMax } from '../../transport/peer/pull.js'
-import type { PieceSource } from '../../transport/peer/pull.js'
+import { pieceBytesMax } from '../../transport/peer/pull-frames.js'
+import type { PieceSource } from '../../transport/peer/pull-frames.js'
 
 /** The first part is piece 0, and part N is this position plus N. The chunks lie in between. */
 const laterParts = 2 ** 31

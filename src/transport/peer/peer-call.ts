@@ -118,7 +118,7 @@ export function readRequest(body: Buffer, purpose: 'call' | 'pull', cluster: str
 
 /** Welcomes such a node. */
 export function startAnswer(socket: FramedSocket, body: Buffer, welcome: ControlMap): void {
-  const protocol = chosenVersion(readHello(body, purposeOf(body) === 'pull' ? 'pull' : 'call'))
+  const protocol = chosenVersion(readHello(body, purposeOf(body) as 'call' | 'pull' | 'pulls'))
   socket.writer.frame(encodeGreeting('welcome', { protocol, ...welcome }))
 }
 

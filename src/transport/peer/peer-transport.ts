@@ -12,7 +12,13 @@ import { ConnectionLimit } from '../connection-limit.js'
 import { Datagrams } from './datagrams.js'
 import { FramedSocket, silentChecksMax } from '../wire/framed-socket.js'
 import { GracePeriod } from './grace-period.js'
-import { acceptPeer, assertCluster, purposeOf, readHello } from '../wire/handshake.js'
+import {
+  acceptPeer,
+  assertCluster,
+  isFromForwarder,
+  purposeOf,
+  readHello,
+} from '../wire/handshake.js'
 import type { PeerConfig, PeerIdentity } from '../wire/handshake.js'
 import { readText } from '../wire/control-codec.js'
 import type { ControlMap } from '../wire/control-codec.js'
@@ -21,8 +27,8 @@ import { Peer } from './peer.js'
 import { answerCall, callPeer } from './peer-call.js'
 import type { CallHandler, CallLimits } from './peer-call.js'
 import type { PeerContext } from './peer.js'
-import { openPull, servePull } from './pull.js'
-import type { PieceSource, PullHandler } from './pull.js'
+import type { PieceSource, PullHandler } from './pull-frames.js'
+import { servePulls } from './serve-pulls.js'
 import type { AttachedPartition } from './peer-connection.js'
 import { closeServer, listeningAddress, listenOn, parseAddress } from '../sockets.js'
 import { systemTimers } from '../../os/timers.js'
@@ -59,6 +65,8 @@ export interface PeerTransportOptions extends PeerIdentity {
   readonly onCall?: CallHandler
   /** Finds what other nodes pull (`pull`); absent: they are refused. */
   readonly onPull?: PullHandler
+  /** Takes over the connection of a node that forwards its own requests; absent: it is refused. */
+  readonly onForwarder?: (socket: FramedSocket, hello: Buffer, caller: Admitted) => void
   /** Hears that a peer opens a channel to a partition that is not attached.
    *  @returns a promise, which must not reject, if it is being opened for that; the channel waits meanwhile. */
   readonly onWanted?: (partition: string) => Promise<void> | undefined
@@ -69,10 +77,11 @@ export interface PeerTransportOptions extends PeerIdentity {
   readonly timers?: Timers
 }
 
-/** One per peer, calls, snapshots, and connections that wait for their handshake or are about to be replaced. */
+/** Those of each peer, single calls, and connections that wait for their handshake or are about to be replaced. */
 const connectionsMax = 512
 /** A call that may take longer gets a connection of its own, which outlasts a pause of the other node. */
 const sharedCallMsMax = 30_000
+const keepAliveMs = 30_000
 
 /** Connections to the other nodes over TCP: docs/reference/peer-protocol.md. */
 export class TcpPeerTransport implements PeerTransport {
@@ -99,6 +108,7 @@ export class TcpPeerTransport implements PeerTransport {
   readonly #greeting = new Set<FramedSocket>()
   readonly #onCall: CallHandler
   readonly #onPull: PullHandler
+  readonly #onForwarder: PeerTransportOptions['onForwarder']
   readonly #onHello: PeerTransportOptions['onHello']
   readonly #server: net.Server
   readonly #limit: ConnectionLimit
@@ -136,6 +146,7 @@ export class TcpPeerTransport implements PeerTransport {
     this.#onProblem = options.onProblem ?? (() => undefined)
     this.#onCall = options.onCall ?? (() => Promise.reject(takesNoCalls()))
     this.#onPull = options.onPull ?? (() => Promise.reject(takesNoCalls()))
+    this.#onForwarder = options.onForwarder
     this.#onHello = options.onHello
     this.#grace = new GracePeriod(this.#timers, settings.reconnectMsMax)
     this.#server = server
@@ -237,32 +248,26 @@ export class TcpPeerTransport implements PeerTransport {
   /** Asks the node that listens for its peers at an address, over the lasting connection to it if there is one.
    *  @throws as `callPeer`. */
   call(address: string, request: ControlMap, limits: CallLimits): Promise<ControlMap> {
-    const shared = limits.timeoutMs <= sharedCallMsMax ? this.#peers.values() : []
-    for (const peer of shared) {
-      const calls = peer.callsAt(address)
-      if (calls !== null) return calls.call(address, request, limits)
-    }
+    const peer = [...this.#peers.values()].find(({ callAddress }) => callAddress === address)
+    const calls = peer?.calls ?? null
+    if (calls !== null && limits.timeoutMs <= sharedCallMsMax)
+      return calls.call(address, request, limits)
     const { credentials, timers, identity } = this.#context
     const secure = credentials?.dialOptions()
     return callPeer(address, request, { ...limits, cluster: identity.cluster, timers, secure })
   }
 
-  /** Opens a connection of its own to a peer, to pull something large from it.
-   *  @throws ERR_UNAVAILABLE for a replica that is no peer; as `openPull`. */
+  /** The address at which a peer takes forwarded requests; null if it is older, or this node has not reached it there. */
+  callAddressOf(replica: ReplicaId): string | null {
+    return this.#peers.get(replica)?.callAddress ?? null
+  }
+
   async pull(replica: ReplicaId, request: ControlMap): Promise<PieceSource> {
-    const peer = this.#peers.get(replica)?.config
+    const peer = this.#peers.get(replica)
     if (peer === undefined) {
       throw new ClustorError('ERR_UNAVAILABLE', `replica ${replica} is not a peer of this node`)
     }
-    const { credentials, timers } = this.#context
-    const secure = credentials?.dialOptions(peer.node)
-    const timeoutMs = this.#options.peerSilenceMsMax
-    return openPull(peer.address, request, {
-      cluster: this.#identity.cluster,
-      timers,
-      timeoutMs,
-      secure,
-    })
+    return await peer.pull(request)
   }
 
   status(): readonly PeerStatus[] {
@@ -300,27 +305,34 @@ export class TcpPeerTransport implements PeerTransport {
         deadline.cancel()
         if (caller === null) return
         const purpose = purposeOf(body)
-        called = purpose === 'call' || purpose === 'pull'
+        const onForwarder = isFromForwarder(body) ? this.#onForwarder : undefined
+        const isPull = purpose === 'pull' || purpose === 'pulls'
+        called = purpose === 'call' || isPull || onForwarder !== undefined
         if (called) assertNode(caller)
         if (isNode(caller)) this.#limit.protect(raw)
+        // Nothing else notices that the machine at the other end has gone.
+        if (isPull || onForwarder !== undefined) raw.setKeepAlive(true, keepAliveMs)
         if (purpose === 'call') {
           answerCall(socket, body, { ...this.#identity, handler: this.#onCall })
-          return
+        } else if (isPull) {
+          raw.once('close', () => this.#greeting.delete(socket))
+          servePulls(socket, body, { ...this.#identity, handler: this.#onPull })
+        } else if (onForwarder !== undefined) {
+          onForwarder(socket, body, caller)
+          this.#greeting.delete(socket)
+        } else {
+          this.#greeting.delete(socket)
+          const { peer, welcome } = this.#acceptPeer(body, caller)
+          socket.writer.frame(welcome)
+          peer.accept(socket, body)
         }
-        if (purpose === 'pull') {
-          servePull(socket, body, { ...this.#identity, handler: this.#onPull })
-          return
-        }
-        this.#greeting.delete(socket)
-        const { peer, welcome } = this.#acceptPeer(body, caller)
-        socket.writer.frame(welcome)
-        peer.accept(socket, body)
       },
       onClose: (error) => {
         deadline.cancel()
         this.#greeting.delete(socket)
-        // A caller that has its answer, or has given up, goes without a word.
-        if (!called || error.code !== 'ERR_CONNECTION_LOST') this.#noteProblem(socket, error)
+        // A caller that has its answer, or has given up, goes without a word. So does one that only checks whether this node runs.
+        const hasLeft = called || socket.receivedBytes === 0
+        if (!hasLeft || error.code !== 'ERR_CONNECTION_LOST') this.#noteProblem(socket, error)
       },
     })
     this.#greeting.add(socket)

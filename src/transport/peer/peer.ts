@@ -14,6 +14,8 @@ import type { DecodeFrames } from '../wire/message-codec.js'
 import type { CallHandler } from './peer-call.js'
 import { PeerConnection } from './peer-connection.js'
 import type { AttachedPartition } from './peer-connection.js'
+import { openPull, PullConnection } from './pull.js'
+import type { PieceSource } from './pull-frames.js'
 import { endWhenRevoked } from '../admit.js'
 import { dialSocket, parseAddress, withResolvedAddress } from '../sockets.js'
 import type { Timer, Timers } from '../../base/timers.js'
@@ -52,6 +54,8 @@ export class Peer {
   /** Where `#outgoing` was dialed. The peer may have moved since. */
   #dialedAddress = ''
   #dialing: FramedSocket | null = null
+  /** The newest one. An earlier one closes when its pulls have ended. */
+  #pulls: PullConnection | null = null
   #retry: Timer | null = null
   #closed = false
   #lastError: ClustorError | null = null
@@ -120,9 +124,26 @@ export class Peer {
     }
   }
 
-  /** The calls of the connection that this node has dialed to that address; null without one. */
-  callsAt(address: string): PeerConnection['calls'] {
-    return this.#dialedAddress === address ? (this.#outgoing?.calls ?? null) : null
+  /** Where the peer takes this node's calls; null if it is too old for that, or this node has no connection that it dialed. */
+  get callAddress(): string | null {
+    return this.calls === null ? null : this.#dialedAddress
+  }
+
+  /** The calls of the connection to `callAddress`. */
+  get calls(): PeerConnection['calls'] {
+    return this.#outgoing?.calls ?? null
+  }
+
+  /** See PeerTransport. */
+  pull(request: ControlMap): Promise<PieceSource> {
+    const { identity, timers, credentials, options } = this.#context
+    const { node, address } = this.#config
+    const timeoutMs = options.peerSilenceMsMax
+    const settings = { cluster: identity.cluster, timers, timeoutMs, credentials, node }
+    if (this.calls === null) return openPull(address, request, settings)
+    if (this.#pulls?.isUsableFor(address) !== true)
+      this.#pulls = PullConnection.dial(address, settings)
+    return this.#pulls.open(request)
   }
 
   sendDatagram(body: Buffer): boolean {
@@ -165,6 +186,7 @@ export class Peer {
     this.#lostPartitions.clear()
     const error = new ClustorError('ERR_CLOSED', 'the transport was closed')
     this.#dialing?.close(error)
+    this.#pulls?.close(error)
     this.#outgoing?.socket.close(error)
     this.#incoming?.socket.close(error)
   }

@@ -1,7 +1,7 @@
 /** What the other rooms see of the network between nodes: docs/reference/peer-protocol.md. */
 import type { ControlMap } from '../wire/control-codec.js'
 import type { PeerMessage } from '../wire/message-codec.js'
-import type { PieceSource } from './pull.js'
+import type { PieceSource } from './pull-frames.js'
 import type { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 
@@ -71,8 +71,8 @@ export interface PeerTransport {
     unreachable: (replica: ReplicaId) => void,
     admission: PeerAdmission,
   ): PartitionLink
-  /** Opens a connection of its own to a peer, to pull something large from it.
-   *  @throws (by rejection) ERR_UNAVAILABLE for a replica that is no peer; as `openPull`. */
+  /** Pulls something large from a peer, over a connection that carries no Raft messages.
+   *  @throws (by rejection) ERR_UNAVAILABLE for a replica that is no peer; as `PullConnection.open`. */
   pull(replica: ReplicaId, request: ControlMap): Promise<PieceSource>
   /** One row per configured peer, sorted by replica id. */
   status(): readonly PeerStatus[]

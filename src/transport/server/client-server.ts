@@ -4,16 +4,12 @@ import { ClustorError } from '../../base/errors.js'
 import type { OptionsOf } from '../../config/options.js'
 import { resolveGroup } from '../../config/resolve.js'
 import type { Credentials } from '../../security/credentials.js'
-import type { Caller } from '../../security/identity.js'
 import { admitOrRefuse } from '../admit.js'
-import { restrictTo } from './restricted-service.js'
 import type { ClientService } from '../wire/client-service.js'
 import { ConnectionLimit } from '../connection-limit.js'
 import { FramedSocket } from '../wire/framed-socket.js'
-import { assertCluster, chosenVersion, encodeGreeting, readHello } from '../wire/handshake.js'
-import { ServerConnection } from './server-connection.js'
+import { ClientConnections } from './client-connections.js'
 import { closeServer, listeningAddress, listenOn, parsePlace } from '../sockets.js'
-import { TimeSlice, TurnQueue } from './time-slice.js'
 import { systemTimers } from '../../os/timers.js'
 import type { Timers } from '../../base/timers.js'
 
@@ -37,15 +33,10 @@ const keepAliveMs = 30_000
 
 /** Serves the client protocol on a port of its own: docs/reference/client-protocol.md. */
 export class ClientServer {
-  readonly #service: ClientService
   readonly #options: OptionsOf<'transport'>
   readonly #timers: Timers
-  readonly #onProblem: (error: ClustorError) => void
-  /** Those that were welcomed. */
-  readonly #sockets = new Map<FramedSocket, ServerConnection>()
+  readonly #connections: ClientConnections
   readonly #credentials: Credentials | undefined
-  readonly #slice = new TimeSlice(() => this.#timers.now())
-  readonly #subscriptions = { count: 0, turns: new TurnQueue() }
   readonly #server: net.Server
   readonly #limit: ConnectionLimit
   #closed: Promise<void> | null = null
@@ -74,11 +65,15 @@ export class ClientServer {
     server: net.Server,
     limit: ConnectionLimit,
   ) {
-    this.#service = options.service
     this.#credentials = options.credentials
     this.#options = settings
     this.#timers = options.timers ?? systemTimers
-    this.#onProblem = options.onProblem ?? (() => undefined)
+    this.#connections = new ClientConnections({
+      service: options.service,
+      options: settings,
+      timers: this.#timers,
+      onProblem: options.onProblem ?? (() => undefined),
+    })
     this.#server = server
     this.#limit = limit
   }
@@ -90,11 +85,11 @@ export class ClientServer {
 
   /** Clients at the moment. */
   get connectionCount(): number {
-    return this.#sockets.size
+    return this.#connections.connectionCount
   }
 
   get subscriptionCount(): number {
-    return this.#subscriptions.count
+    return this.#connections.subscriptionCount
   }
 
   /** Tells the clients and ends their connections; what they have under way gets no answer. */
@@ -105,8 +100,7 @@ export class ClientServer {
 
   #closeAll(): Promise<void> {
     const closed = closeServer(this.#server)
-    const error = new ClustorError('ERR_CLOSED', 'the node is closing', { outcome: 'unknown' })
-    for (const socket of this.#sockets.keys()) socket.refuse(error)
+    this.#connections.close()
     this.#limit.dropUnprotected()
     return closed
   }
@@ -117,12 +111,12 @@ export class ClientServer {
       onBody: (body) => {
         deadline.cancel()
         if (caller === null) return
-        this.#welcome(socket, body, caller)
+        this.#connections.welcome(socket, body, caller)
         this.#limit.protect(raw)
       },
       onClose: (error) => {
         deadline.cancel()
-        this.#ended(socket, error)
+        this.#connections.ended(socket, error)
       },
     })
     const deadline = this.#timers.after(this.#options.connectTimeoutMs, () =>
@@ -130,75 +124,4 @@ export class ClientServer {
     )
     const caller = admitOrRefuse(raw, socket, this.#credentials, this.#timers)
   }
-
-  /** Ends the connection that has been idle longest; its client connects again when it has something to ask.
-   *  @returns whether there was one. */
-  #makeRoom(): boolean {
-    let idlest: FramedSocket | null = null
-    let sinceMs = Infinity
-    for (const [socket, { idleSinceMs }] of this.#sockets) {
-      if (idleSinceMs >= sinceMs) continue
-      idlest = socket
-      sinceMs = idleSinceMs
-    }
-    idlest?.refuse(
-      new ClustorError(
-        'ERR_CONNECTION_LOST',
-        'idle connection closed: clientConnectionsMax is reached',
-      ),
-    )
-    return idlest !== null
-  }
-
-  #welcome(socket: FramedSocket, body: Buffer, caller: Caller): void {
-    const { cluster, node, proposalBytesMax } = this.#service
-    const hello = readHello(body, 'client')
-    assertCluster(cluster, hello.cluster)
-    const protocol = chosenVersion(hello)
-    const isProbe = hello.map['probe'] === true
-    if (!isProbe && this.#sockets.size >= this.#options.clientConnectionsMax && !this.#makeRoom()) {
-      throw tooMany(this.#options)
-    }
-    const clusterId = this.#service.clusterId?.() ?? null
-    const welcome = {
-      protocol,
-      cluster,
-      node,
-      proposalBytesMax,
-      ...(clusterId !== null && { clusterId }),
-    }
-    socket.writer.frame(encodeGreeting('welcome', welcome))
-    if (isProbe) {
-      socket.refuse(new ClustorError('ERR_CONNECTION_LOST', 'the probe is complete'))
-      return
-    }
-    const onClose = (error: ClustorError): void => this.#ended(socket, error)
-    const now = (): number => this.#timers.now()
-    const knowsHistories = hello.map['histories'] === true
-    const ends = {
-      now,
-      slice: this.#slice,
-      subscriptions: this.#subscriptions,
-      onClose,
-      knowsHistories,
-    }
-    this.#sockets.set(
-      socket,
-      ServerConnection.serve(socket, restrictTo(caller, this.#service), this.#options, ends),
-    )
-  }
-
-  #ended(socket: FramedSocket, error: ClustorError): void {
-    this.#sockets.delete(socket)
-    if (this.#closed !== null || error.code === 'ERR_CONNECTION_LOST') return
-    const from = socket.remoteAddress
-    const message = `client at ${from}: ${error.message}`
-    this.#onProblem(new ClustorError(error.code, message, { cause: error, fields: { from } }))
-  }
 }
-
-const tooMany = ({ clientConnectionsMax }: OptionsOf<'transport'>): ClustorError =>
-  new ClustorError(
-    'ERR_BUSY',
-    `the node has ${clientConnectionsMax} busy client connections: retry, or raise clientConnectionsMax`,
-  )

@@ -8,6 +8,7 @@ import type {
   ClientService,
   Operation,
   PartitionService,
+  Proposer,
   RoleCheck,
 } from '../wire/client-service.js'
 
@@ -16,8 +17,14 @@ export type RestrictedService = Omit<ClientService, 'guard' | 'operate'> &
   Pick<PartitionService, 'operate'>
 
 /** A service as a caller may use it: observers read, clients propose, operators do all that this port offers. What he proposes in a
- *  session must be in one of his own. */
-export function restrictTo(caller: Caller, service: ClientService): RestrictedService {
+ *  session must be in one of his own.
+ *  @param sessionName owns the caller's sessions; by default its name, or nobody for a trusted one. */
+export function restrictTo(
+  caller: Caller,
+  service: ClientService,
+  sessionName = caller === trusted ? undefined : caller.name,
+): RestrictedService {
+  const owner = sessionName === undefined ? null : sessionOwnerOf(sessionName)
   const restricted = new WeakMap<PartitionService, PartitionService>()
   return {
     cluster: service.cluster,
@@ -47,7 +54,7 @@ export function restrictTo(caller: Caller, service: ClientService): RestrictedSe
         await service.guard.pass(caller, { call: operation, needed, arguments: given })
         return partition.operate({ operation, ...others })
       }
-      const found = restrictPartition(caller, partition, { operate, checkRole })
+      const found = restrictPartition(caller, partition, { operate, checkRole, owner })
       restricted.set(partition, found)
       return found
     },
@@ -76,9 +83,13 @@ function sqlRoleCheck(caller: Caller, guard: ClientService['guard'], partition: 
 function restrictPartition(
   caller: Caller,
   partition: PartitionService,
-  { operate, checkRole }: Pick<PartitionService, 'operate'> & { readonly checkRole: RoleCheck },
+  {
+    operate,
+    checkRole,
+    owner,
+  }: Pick<PartitionService, 'operate'> &
+    Pick<Proposer, 'owner'> & { readonly checkRole: RoleCheck },
 ): PartitionService {
-  const owner = caller === trusted ? null : sessionOwnerOf(caller.name)
   const refusal = mayDo(caller.role, 'client')
     ? null
     : forbidden(caller, { call: 'a proposal', needed: 'client' })

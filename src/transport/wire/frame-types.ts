@@ -37,6 +37,8 @@ export const frameTypes = {
 
   pull: 0x30,
   piece: 0x31,
+  pullOpen: 0x32,
+  pullEnd: 0x33,
 
   answer: 0x40,
   error: 0x41,

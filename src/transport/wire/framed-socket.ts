@@ -1,4 +1,5 @@
 import type net from 'node:net'
+import type { Duplex } from 'node:stream'
 
 import { ClustorError } from '../../base/errors.js'
 import { untrustedNode } from '../../security/admission.js'
@@ -21,6 +22,9 @@ const gatheredBytesMax = 256 * 1024
 /** A silent connection is looked at this many times before it counts as lost; from half of them on it is asked. */
 export const silentChecksMax = 4
 
+/** A socket, or a connection in memory, which has no address. */
+type Stream = Duplex & Partial<Pick<net.Socket, 'remoteAddress' | 'remotePort'>>
+
 /** Who uses a connection at the moment. */
 export interface FramedSocketUser {
   /** Gets every body but pings, pongs and refusals. What it throws ends the connection with a refusal of that code. */
@@ -40,7 +44,7 @@ export class FramedSocket {
   readonly writer: FrameWriter
   /** Resolves when the operating system has let go of it. */
   readonly whenClosed: Promise<void>
-  readonly #socket: net.Socket
+  readonly #socket: Stream
   readonly #timers: Timers
   readonly #reader: FrameReader
   readonly #fullReadBytes: number
@@ -53,7 +57,7 @@ export class FramedSocket {
   #receivedBytes = 0
 
   /** Starts as before a handshake: bodies are limited to controlBytesMax until `open`. */
-  constructor(socket: net.Socket, timers: Timers, user: FramedSocketUser) {
+  constructor(socket: Stream, timers: Timers, user: FramedSocketUser) {
     this.#socket = socket
     this.#timers = timers
     this.#fullReadBytes = 'encrypted' in socket ? recordBytesMax : readBytesMax

@@ -52,7 +52,10 @@ export function purposeOf(body: Buffer): string | null {
 }
 
 /** Reads the first frame of a dialer. @throws ERR_PROTOCOL; ERR_VERSION_MISMATCH */
-export function readHello(body: Buffer, purpose: 'peer' | 'client' | 'call' | 'pull'): Hello {
+export function readHello(
+  body: Buffer,
+  purpose: 'peer' | 'client' | 'call' | 'pull' | 'pulls',
+): Hello {
   const map = readGreeting(body, frameTypes.hello)
   const offered = {
     protocol: readInteger(map, 'protocol'),
@@ -148,9 +151,13 @@ export function checkPeerWelcome(body: Buffer, identity: PeerIdentity, peer: Pee
 export const takesDatagrams = (greeting: Buffer): boolean =>
   decodeControl(greeting, 1)['datagrams'] === true
 
-/** The same for calls on its connections. */
+/** The same for calls on its connections, for the purpose `pulls`, and for forwarded requests at its peer port. */
 export const takesCalls = (greeting: Buffer): boolean =>
   decodeControl(greeting, 1)['calls'] === true
+
+/** Whether this is the hello of a node that forwards its own requests. */
+export const isFromForwarder = (hello: Buffer): boolean =>
+  purposeOf(hello) === 'client' && decodeControl(hello, 1)['forwarder'] === true
 
 function readGreeting(body: Buffer, type: number): ControlMap {
   if (body[0] !== type) {
