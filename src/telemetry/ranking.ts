@@ -96,11 +96,27 @@ const isOverdue = (reason: Reason, activity: string): boolean =>
 const stopsWrites = (reason: Reason): boolean =>
   reason.code === 'writes-failing' || isOverdue(reason, 'commit')
 
-/** One error, such as an unreachable bucket, hits many partitions. */
+/** Each reason is compared with many others. */
+const generalErrors = new WeakMap<Reason, string | null>()
+
+/** The error of a reason, without the name of its partition and the paths of its files. */
+function generalErrorOf(reason: Reason): string | null {
+  const known = generalErrors.get(reason)
+  if (known !== undefined) return known
+  const text = reason.evidence?.['value'] ?? reason.evidence?.['error']
+  const general =
+    typeof text === 'string'
+      ? text.replaceAll(`partition ${reason.subject} `, '').replace(/ '[^' ]*[/\\][^']*'/g, '')
+      : null
+  generalErrors.set(reason, general)
+  return general
+}
+
+/** One error, such as an unreachable bucket or a bad migration, hits many partitions. */
 const sameError: Rule = (cause, other) =>
   cause.code === other.code &&
-  cause.evidence?.['value'] !== undefined &&
-  cause.evidence['value'] === other.evidence?.['value']
+  generalErrorOf(cause) !== null &&
+  generalErrorOf(cause) === generalErrorOf(other)
 
 /** What a lack of each resource causes on its node, besides failed writes. */
 const shortages: Readonly<Partial<Record<string, readonly string[]>>> = {
@@ -171,6 +187,7 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
   'progress-overdue': (cause, other) =>
     repeats(cause, other) && cause.evidence?.['activity'] === other.evidence?.['activity'],
   'backup-failed': sameError,
+  'migration-failed': sameError,
   'snapshot-failed': (cause, other) => onSameNode(cause, other) && sameError(cause, other),
   'event-loop-lag': (cause, other) =>
     isOneOf(other, cause.code, 'leader-lost') || slowsDown(cause, other),

@@ -119,3 +119,32 @@ test('a certificate that only expires soon explains nothing', (t) => {
     'n2 certificate-ends n2',
   ])
 })
+
+test('an error that differs only in its partition and its files is one problem', (t) => {
+  const backup = (name: string, code = 'ENOTDIR'): ReportedReason => {
+    const value = `the backup at /b cannot be used (${code}: failed, open '/b/c/${name}/log/7')`
+    return told('n1', 'backup-failed', name, { evidence: { value } })
+  }
+  const migration = (name: string, table = 'a'): ReportedReason => {
+    const error = `partition ${name} cannot run this node's code, because no such table: ${table}`
+    return told('n1', 'migration-failed', name, { evidence: { error } })
+  }
+  const names = Array.from({ length: 100 }, (_, at) => `t${at}`)
+
+  const problems = rankReasons([
+    ...names.flatMap((name) => [backup(name), migration(name)]),
+    backup('full', 'ENOSPC'),
+    migration('other', 'b'),
+  ])
+
+  const affects = ['Also affects t1, t2, t3 and 96 more.']
+  t.deepEqual(
+    problems.map((problem) => [problem.cause.sentence, effectsOf(problem)]),
+    [
+      ['n1 migration-failed t0', affects],
+      ['n1 migration-failed other', []],
+      ['n1 backup-failed t0', affects],
+      ['n1 backup-failed full', []],
+    ],
+  )
+})
