@@ -63,8 +63,8 @@ test('a tenant that a caller on another node needs is not evicted', async (t) =>
 
   for (const name of [...tenants.names.slice(2), ...tenants.names.slice(2)]) {
     await tenants.call(name, ({ queries }) => queries.times())
-    await readLocally()
-    await pause(200)
+    // With a single read, it would now and then be the least recently used one.
+    for (let count = 0; count < 3; count++) await Promise.all([readLocally(), pause(200)])
   }
 
   t.deepEqual(
@@ -101,4 +101,21 @@ test('a node near its limit of memory closes unused tenants, and keeps the other
   currentWorld()!.current.machine.heapShare = 0.8
 
   t.deepEqual(await useFor(5), ['default', 'used'])
+})
+
+test('a tenant that is always evicted before it is idle has little log to replay', async (t) => {
+  const { node } = await openLone(t, {
+    machines: { store: () => new KeyValueMachine() },
+    ...neverIdle,
+  })
+  await node.ready()
+  await node.cluster.createPartition({ partition: 'store', machine: 'store' })
+  for (let count = 0; count < 30; count++)
+    await node.keyValue('store').put('key', 'x'.repeat(50_000))
+
+  currentWorld()!.current.machine.heapShare = 0.8
+  await pause(15_000)
+
+  t.is(node.partition('store'), undefined)
+  t.true((await node.whenOpen('store')).status().snapshots!.logBytes < 2 ** 20)
 })

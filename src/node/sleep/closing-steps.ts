@@ -1,4 +1,6 @@
-/** What a leader stores elsewhere before it closes its replica. */
+/** What a replica stores before it closes. */
+import type { Replica } from '../../replica/replica.js'
+import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { Reconciler } from '../control/reconciler.js'
 import type { RunningPartition } from '../partitions/running-partition.js'
 import type { Duty } from '../replicas/sleep-note.js'
@@ -15,7 +17,17 @@ interface StepPorts {
   readonly reconciler: Pick<Reconciler, 'control'>
 }
 
-/** These also run when they are not due yet, because a step before them can make them so. */
+/** More log than this is not left for each wake to replay. */
+export const replayedBytesMax = 1024 * 1024
+
+/** Empty unless a wake would have to replay much. */
+export function snapshotSteps(replica: Replica, status: PartitionStatus): ClosingStep[] {
+  const { logBytes = 0, pausedFor = null } = status.snapshots ?? {}
+  if (logBytes <= replayedBytesMax || pausedFor !== null) return []
+  return [{ phrase: 'a snapshot that is due', isDue: true, run: () => replica.snapshot() }]
+}
+
+/** Those of a leader. They also run when they are not due yet, because a step before them can make them so. */
 export function storingSteps(
   { replica: { snapshots }, proof }: RunningPartition,
   { reconciler }: StepPorts,
@@ -37,7 +49,12 @@ export function storingSteps(
   ]
 }
 
-/** Runs them together. Each step reports its own failure. */
+/** Runs all steps together. Each step reports its own failure. */
 export async function storeResults(running: RunningPartition, ports: StepPorts): Promise<void> {
-  await Promise.allSettled(storingSteps(running, ports).map(({ run }) => run()))
+  const { replica } = running
+  const steps = [
+    ...snapshotSteps(replica, replica.status()),
+    ...(replica.activity.leads ? storingSteps(running, ports) : []),
+  ]
+  await Promise.allSettled(steps.map(({ run }) => run()))
 }

@@ -53,7 +53,7 @@ const nearShare = 0.75
 const sharePerSecond = 1 / 20
 const evictionsMax = 16
 const answerMsMax = 1_000
-/** How long a leader delays an eviction for its upload and its durability proof. */
+/** How long an eviction waits for a snapshot, and for a leader's upload and durability proof. */
 const storeMsMax = 500
 /** Nodes see the same call at times that differ by less. */
 const toleranceMs = 100
@@ -246,9 +246,8 @@ export class Eviction {
     return isReconfigured ? 'needed' : verdict
   }
 
-  /** What is not stored in time stays owed. */
+  /** An upload or a proof that is not stored in time stays owed. A snapshot that is under way keeps the replica open. */
   async #store(running: RunningPartition): Promise<void> {
-    if (!running.replica.activity.leads) return
     const ended = new AbortController()
     const late = pause(storeMsMax, undefined, { signal: ended.signal, ref: false })
     await Promise.race([storeResults(running, this.#ports), late.catch(() => undefined)])

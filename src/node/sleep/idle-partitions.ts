@@ -12,7 +12,7 @@ import type { RunningPartition } from '../partitions/running-partition.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
 import type { Duty, SleepNote } from '../replicas/sleep-note.js'
 import type { CircumstancePorts, Circumstances } from './circumstances.js'
-import { storingSteps } from './closing-steps.js'
+import { snapshotSteps, storingSteps } from './closing-steps.js'
 import type { ClosingStep } from './closing-steps.js'
 import { evictionVerdictOf, obstacleInFiles, obstacleOf } from './obstacles.js'
 import type { ObstaclePorts } from './obstacles.js'
@@ -62,8 +62,6 @@ const ownWorkMs = 3_000
 const callMs = 2_000
 /** A sleep that ends sooner is not worth an election. */
 const sleepMsMin = 3_000
-/** More log than this is not left for each wake to replay. */
-export const replayedBytesMax = 1024 * 1024
 /** Of a node at one time, so that thousands that were opened together do not all compare and close together. */
 const attemptsPerLookMax = 16
 const preparingMax = 8
@@ -297,14 +295,7 @@ export class IdlePartitions {
     status: PartitionStatus,
   ): ClosingStep[] {
     const [{ config, comparisons }, { replica }] = [this.#ports, running]
-    const { logBytes = 0, pausedFor = null } = status.snapshots ?? {}
-    const isLong = logBytes > replayedBytesMax && pausedFor === null
-    const snapshot = {
-      phrase: 'a snapshot that is due',
-      isDue: true,
-      run: () => replica.snapshot(),
-    }
-    const snapshots = isLong ? [snapshot] : []
+    const snapshots = snapshotSteps(replica, status)
     if (status.role !== 'leader') return snapshots
     const comparison: ClosingStep = {
       phrase: 'a comparison of its replicas',
