@@ -9,6 +9,8 @@ import { describeError, eventually, expect } from './violation.js'
 export interface Goal {
   /** The partitions that exist. */
   readonly partitions: ReadonlyMap<string, Replicas>
+  /** Those of them that may be closed, and need only be listed. */
+  readonly unexamined: readonly string[]
   readonly drained: string | null
   readonly timeoutMs: number
 }
@@ -27,7 +29,7 @@ type Replica = PartitionStatus & { readonly node: string }
 
 /** Resolves when the cluster lists exactly the expected nodes and partitions, and each partition
  *  has one leader and the expected number of voters, all of which have caught up.
- *  @returns the placement of each partition. @throws Violation */
+ *  @returns the placement of each partition that was examined. @throws Violation */
 export function converge(nodes: Nodes, goal: Goal): Promise<Map<string, Placement>> {
   const wanted = new Map<string, Replicas>([['_control', 'all'], ...goal.partitions])
   const targets = new Map<string, number>()
@@ -36,6 +38,7 @@ export function converge(nodes: Nodes, goal: Goal): Promise<Map<string, Placemen
     const replicas = (await Promise.all(nodes.names.map((name) => replicasOn(nodes, name)))).flat()
     const placements = new Map<string, Placement>()
     for (const [name, count] of wanted) {
+      if (goal.unexamined.includes(name)) continue
       const own = replicas.filter(({ partition }) => partition === name)
       const leader = checkGroup(name, own, Math.min(nodes.names.length, Number(count) || Infinity))
       // Clients keep writing, so followers have to reach a fixed index rather than the newest.
@@ -50,9 +53,11 @@ export function converge(nodes: Nodes, goal: Goal): Promise<Map<string, Placemen
     await nodes.ask([placements.get('_control')!.leader], async ({ cluster }) => {
       checkNodeList(await cluster.nodes(), nodes, goal)
       const rows = await cluster.partitions()
-      checkPartitionList(rows, placements)
-      for (const { partition, routingEpoch } of rows)
-        placements.set(partition, { ...placements.get(partition)!, routingEpoch })
+      checkPartitionList(rows, placements, goal)
+      for (const { partition, routingEpoch } of rows) {
+        const placement = placements.get(partition)
+        if (placement !== undefined) placements.set(partition, { ...placement, routingEpoch })
+      }
     })
     return placements
   }
@@ -102,10 +107,18 @@ function checkNodeList(rows: readonly NodeRow[], nodes: Nodes, { drained }: Goal
 function checkPartitionList(
   rows: readonly PartitionRow[],
   placements: ReadonlyMap<string, Placement>,
+  { unexamined }: Goal,
 ): void {
-  const listed = sorted(rows.map(({ partition, nodes }) => `${partition} on ${sorted(nodes)}`))
+  const listed = sorted(
+    rows.map(({ partition, nodes }) =>
+      unexamined.includes(partition) ? partition : `${partition} on ${sorted(nodes)}`,
+    ),
+  )
   const served = [...placements].filter(([name]) => name !== '_control')
-  const expected = sorted(served.map(([name, { holders }]) => `${name} on ${sorted(holders)}`))
+  const expected = sorted([
+    ...served.map(([name, { holders }]) => `${name} on ${sorted(holders)}`),
+    ...unexamined,
+  ])
   expect(listed === expected, `the partitions are listed as ${listed} instead of ${expected}`)
 }
 

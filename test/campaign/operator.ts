@@ -161,7 +161,9 @@ export class Operator {
     )
     if (!this.rebalancesItself) return knownEpoch + 1
     return eventually(`${what} shows in the placement`, async () => {
-      const rows = await this.nodes.ask(this.nodes.responsive, ({ cluster }) => cluster.partitions())
+      const rows = await this.nodes.ask(this.nodes.responsive, ({ cluster }) =>
+        cluster.partitions(),
+      )
       const { nodes, routingEpoch } = rows.find((row) => row.partition === partition)!
       if (isAccepted && nodes.includes(to) && !nodes.includes(from)) return routingEpoch
       const isOvertaken = routingEpoch > knownEpoch + Number(isAccepted)
@@ -180,11 +182,19 @@ export class Operator {
     if (sole.length > 0) await this.converge()
   }
 
-  async converge(timeoutMs = deadlineMs): Promise<void> {
+  /** @param unexamined these partitions keep the placement that they last had. */
+  async converge(timeoutMs = deadlineMs, unexamined: readonly string[] = []): Promise<void> {
     const partitions = new Map(this.otherPartitions)
     for (const [name, { replicas }] of this.live) partitions.set(name, replicas)
-    this.#placements = await converge(this.nodes, { partitions, drained: this.drained, timeoutMs })
-    const rows = [...this.#placements].map(
+    const found = await converge(this.nodes, {
+      partitions,
+      unexamined,
+      drained: this.drained,
+      timeoutMs,
+    })
+    const kept = [...this.#placements].filter(([name]) => unexamined.includes(name))
+    this.#placements = new Map([...kept, ...found])
+    const rows = [...found].map(
       ([name, { leader, holders }]) => `${name} on ${holders.join()} led by ${leader}`,
     )
     this.journal.write('operator', `converged: ${rows.join('; ')}`)

@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 
 import { snapshotIdleMs } from '../../../src/database/statements/steps.js'
+import { evictionCountOn } from './evictions.js'
 import type { WorldOperator } from './operator.js'
 import type { Resources } from './runtime/process.js'
 import { find } from './runtime/syscalls.js'
@@ -11,6 +12,8 @@ const closeMs = 30_000
 const pollMs = 250
 /** For the entries, the snapshots and the pages of a tenant's few writes. */
 const growthBytesMax = 256 * 1024
+/** The wake after an eviction adds an election of 12 KiB to the log, whose next segment is twice as large as the last. */
+const evictionBytes = 3 * 12 * 1024
 /** The longest timeout of a call that the clients may have left behind. A database also waits for their read-only transactions. */
 const callMs = 20_000
 const sampleCount = 30
@@ -71,9 +74,24 @@ export class Costs {
       const first = this.#firstBytes.get(name) ?? bytes
       this.#firstBytes.set(name, first)
       journal.write('costs', `${name} takes ${bytes} bytes`)
-      if (bytes > 2 * first + growthBytesMax)
+      const counts = nodes.names.map((node) => evictionCountOn(nodes.machine(node), name))
+      if (bytes > 2 * first + growthBytesMax + evictionBytes * Math.max(...counts))
         this.#fail(`the idle ${name} takes ${bytes} bytes, and at first took ${first}`)
     }
+  }
+
+  /** Whether some node lacks the descriptors to open all its tenants, beside what it has open now. */
+  lacksDescriptors(): boolean {
+    const { nodes, program, tenants } = this.#operator
+    return [...program.resourcesOn(nodes.names)].some(([node, { descriptors }]) => {
+      const open = program.statusesOn([node]).map(({ partition }) => partition)
+      const closed = tenants.all.filter(
+        ({ name }) => !open.includes(name) && this.#bytesOf(node, name) > 0,
+      )
+      // A lock, three files of the log, and a database file.
+      const count = closed.reduce((sum, { isDatabase }) => sum + (isDatabase ? 5 : 4), 0)
+      return descriptors.length + count > nodes.machine(node).descriptorsMax
+    })
   }
 
   /** The steps have changed the nodes and partitions, so the level is that of the same cluster after a restart. No client may run.

@@ -6,7 +6,7 @@ import { Disk } from './runtime/disk.js'
 import { errnos } from './runtime/errnos.js'
 import type { Machine } from './runtime/machine.js'
 import { currentWorld } from './runtime/world.js'
-import { fewDescriptors, keysFile, smallDiskBytes } from './settings.js'
+import { descriptorsMaxOf, keysFile, smallDiskBytes } from './settings.js'
 import type { Feature } from './settings.js'
 
 const readsEncryptedFiles =
@@ -61,7 +61,7 @@ export class WorldNodes extends Nodes {
     const machine = this.machine(name)
     if (this.#features.includes('small disks'))
       for (const disk of machine.disks) disk.capacityBytes = smallDiskBytes
-    if (this.#features.includes('few descriptors')) machine.descriptorsMax = fewDescriptors
+    machine.descriptorsMax = descriptorsMaxOf(this.#features)
     super.launch(name)
   }
 

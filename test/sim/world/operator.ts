@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 
+import { readSleepNote } from '../../../src/node/replicas/sleep-note.js'
 import type { Journal } from '../../campaign/journal.js'
 import { Operator } from '../../campaign/operator.js'
 import { describeError, eventually, expect, Violation } from '../../campaign/violation.js'
@@ -9,6 +10,7 @@ import { LateRequests } from './late-requests.js'
 import type { WorldNodes } from './nodes.js'
 import type { Program } from './program.js'
 import { applyRemedy, askWhy } from './remedies.js'
+import { descriptorsMaxOf } from './settings.js'
 import type { Feature } from './settings.js'
 import { check } from './workload/checks.js'
 import { TallyClients } from './workload/tally-clients.js'
@@ -31,6 +33,8 @@ interface OperatorOptions {
 const patienceMs = 15_000
 /** How long the idle partitions get to close again, when a step has woken them. */
 const restMs = 6_000
+/** How many idle partitions are kept open at once on nodes that evict replicas. */
+const batchSize = 3
 
 /** The campaign's operator, with a typed partition, and with `clustor why` for a cluster that does not heal. */
 export class WorldOperator extends Operator {
@@ -39,8 +43,9 @@ export class WorldOperator extends Operator {
   readonly traffic: Traffic
   readonly typed: TallyClients
   readonly lateRequests = new LateRequests()
-  readonly tenants = new Tenants()
+  readonly tenants: Tenants
   readonly costs: Costs
+  readonly #evicts: boolean
   readonly #note: OperatorOptions['note']
   /** The workloads that an idle step has stopped; null outside such a step. */
   #resting: Workload[] | null = null
@@ -54,6 +59,8 @@ export class WorldOperator extends Operator {
     this.program = program
     this.traffic = traffic
     this.typed = new TallyClients(traffic, program)
+    this.tenants = new Tenants(features.includes('more tenants than descriptors'))
+    this.#evicts = features.includes('sleep') && descriptorsMaxOf(features) < Infinity
     this.costs = new Costs(this, fail)
     this.rebalancesItself = features.includes('automatic rebalancing')
     this.#note = note
@@ -178,8 +185,51 @@ export class WorldOperator extends Operator {
   }
 
   async #convergeAwake(timeoutMs?: number): Promise<void> {
-    using _awake = this.program.keepAwake([typedPartition, ...this.idlePartitions])
-    await super.converge(timeoutMs)
+    const idle = this.idlePartitions
+    const crowd = this.tenants.isCrowded ? this.tenants.all.map(({ name }) => name) : []
+    const examine = async (batch: readonly string[]): Promise<void> => {
+      using _awake = this.program.keepAwake([typedPartition, ...batch], this.#evicts)
+      const unexamined = idle.filter((name) => !batch.includes(name))
+      await super.converge(timeoutMs, unexamined)
+    }
+    const others = idle.filter((name) => !crowd.includes(name))
+    do await examine(others.splice(0, this.#evicts ? batchSize : others.length))
+    while (others.length > 0)
+    // Each wake would evict another tenant, and would hide one that does not catch up without a call.
+    let left = await this.#withoutSettled(crowd)
+    while (left.length > 0) {
+      await examine(left.slice(0, batchSize))
+      left = await this.#withoutSettled(left.slice(batchSize))
+    }
+  }
+
+  /** Leaves out the partitions that are still where they last converged, and are closed there at one entry with no work undone.
+   *  @returns the open ones first. */
+  async #withoutSettled(partitions: readonly string[]): Promise<string[]> {
+    if (partitions.length === 0) return []
+    const { nodes, program } = this
+    const rows = await nodes.ask(nodes.names, ({ cluster }) => cluster.partitions()).catch(() => [])
+    const open = new Set(program.statusesOn(nodes.names).map(({ partition }) => partition))
+    const isSettled = (name: string): boolean => {
+      const { holders, routingEpoch } = this.placement(name)
+      const row = rows.find(({ partition }) => partition === name)
+      const count = Math.min(nodes.names.length, Number(this.otherPartitions.get(name)) || Infinity)
+      if (row?.routingEpoch !== routingEpoch || holders.length !== count) return false
+      if (row.nodes.toSorted().join() !== holders.toSorted().join()) return false
+      const notes = holders.map((node) => readSleepNote(`${nodes.dataDir(node)}/${name}`))
+      return notes.every(
+        (note) =>
+          note !== null &&
+          (note.owed ?? note.distrust) === undefined &&
+          note.members.length === count &&
+          note.voters.length === count &&
+          note.anchor.index === notes[0]?.anchor.index,
+      )
+    }
+    return [
+      ...partitions.filter((name) => open.has(name)),
+      ...partitions.filter((name) => !open.has(name) && !isSettled(name)),
+    ]
   }
 
   async #compare(partition: string): Promise<void> {

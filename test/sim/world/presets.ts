@@ -85,23 +85,31 @@ const delays = (latencyMsMax: number): Preset => [
 const timers = (choices: readonly number[], rest: (electionMs: number) => Preset): Preset =>
   oneOf(...choices.map((electionMs) => [{ electionMs }, rest(electionMs)]))
 
-/** Every setting is independent of the others, except that a standby needs a database and that leases exclude sleep. */
+/** Tenants, sleep and descriptors. A crowd is rare, because it triples the cost of a seed. */
+function tenancy(electionMs: number): Preset {
+  const sleep = [feature('sleep'), flags('', quiescence)]
+  const usual = [
+    oneOf(feature('tenants'), feature('tenants'), nothing),
+    oneIn(3, feature('few descriptors')),
+    oneOf(sleep, rarelyLease(electionMs)),
+  ]
+  const crowd = [feature('tenants'), feature('more tenants than descriptors'), sleep]
+  return oneOf(crowd, ...Array<Preset>(23).fill(usual))
+}
+
+/** Every setting is independent of the others, except that a standby needs a database, that a crowd needs tenants that sleep, and that leases exclude sleep. */
 const swarmSettings: Preset = [
   values('nodeCount', 1, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 5),
   oneOf(feature('backup'), feature('backup'), feature('backup'), nothing),
-  oneOf(feature('tenants'), feature('tenants'), nothing),
   oneIn(3, feature('automatic rebalancing')),
   oneIn(3, feature('walDir')),
   oneIn(4, feature('small disks')),
-  oneIn(3, feature('few descriptors')),
   oneOf(...[plain, inMemory, onSqlite, databases].map((choices) => oneOf(...choices)), [
     oneOf(...databases),
     feature('standby'),
   ]),
   options({ keys: oneIn(2, feature('keys')) }),
-  timers([450, 900, 900], (electionMs) =>
-    oneOf([feature('sleep'), flags('', quiescence)], rarelyLease(electionMs)),
-  ),
+  timers([450, 900, 900], tenancy),
   delays(8),
   values('slowStartPercent', 0, 0, 10),
   { set: { walNode: null, checksCosts: true } },
@@ -111,10 +119,10 @@ const swarmSettings: Preset = [
 const rounds: readonly (readonly Setting[])[] = [
   ['plain machine', 'backup'],
   ['memory machine', 'tenants', 'small disks'],
-  ['SQLite machine', 'keys'],
+  ['SQLite machine', 'keys', 'automatic rebalancing'],
   ['database', 'walDir'],
   ['standby', 'few descriptors'],
-  ['sleep', 'automatic rebalancing'],
+  ['sleep', 'more tenants than descriptors'],
   ['one node'],
   ['five nodes'],
 ]
@@ -124,8 +132,10 @@ export const swarmPeriod = rounds.length * worldStepKinds.length
 
 /** Chance alone would miss some pairs. So the seeds take each kind of first step in turn, and with it each row of `rounds`. */
 function swarm(seed: number): Preset {
-  const first = worldStepKinds[seed % worldStepKinds.length]!
-  const round = rounds[Math.floor(seed / worldStepKinds.length) % rounds.length]!
+  const [turn, position] = [Math.floor(seed / worldStepKinds.length), seed % worldStepKinds.length]
+  const first = worldStepKinds[position]!
+  // Neighbours get different rows, so that a short range has them all.
+  const round = rounds[(turn + position) % rounds.length]!
   const until = round.filter((setting) =>
     possibleSettings.some((all) => all.includes(setting) && isPossibleWith(all, first)),
   )

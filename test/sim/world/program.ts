@@ -142,8 +142,9 @@ export class Program {
     for (const [process, each] of this.#opened) if (each === node) process.end({ kind: 'killed' })
   }
 
-  /** Uses these partitions on every node that holds them, so that all their replicas can be examined. */
-  keepAwake(partitions: readonly string[]): Disposable {
+  /** Uses these partitions on every node that holds them, so that all their replicas can be examined.
+   *  @param evicts a node that lacks room closes them again within moments. */
+  keepAwake(partitions: readonly string[], evicts = false): Disposable {
     const use = (): void => {
       for (const [process, node] of this.#opened) {
         const isHeld = (name: string): boolean =>
@@ -153,7 +154,8 @@ export class Program {
         process.call(open).catch(() => undefined)
       }
     }
-    const timer = this.#hasSleep ? setInterval(use, 500) : undefined
+    const timer = this.#hasSleep ? setInterval(use, evicts ? 100 : 500) : undefined
+    if (evicts) use()
     return { [Symbol.dispose]: () => clearInterval(timer) }
   }
 

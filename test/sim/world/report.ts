@@ -57,8 +57,9 @@ export class Report {
       this.#known.set(fault, [...(this.#known.get(fault) ?? []), name])
     const [failure] = [...failures, ...(this.#isStrict ? Object.values(knownFailures) : [])]
     const outcome = failure === undefined ? 'passed' : 'FAILED'
+    const evictions = result.evictionCount === 0 ? '' : `, ${result.evictionCount} evictions`
     console.log(
-      `${name} ${outcome}: ${simulatedSeconds.toFixed(0)} simulated seconds, trace ${traceDigest}`,
+      `${name} ${outcome}: ${simulatedSeconds.toFixed(0)} simulated seconds${evictions}, trace ${traceDigest}`,
     )
     if (failure === undefined) return
     this.failedCount += 1

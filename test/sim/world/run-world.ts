@@ -14,6 +14,7 @@ import { diagnose, endEarlierStates } from '../../campaign/run-seed.js'
 import { NotApplicable } from '../../campaign/step-context.js'
 import { describeError } from '../../campaign/violation.js'
 import { CoordinationRounds } from './coordination.js'
+import { evictionCountIn } from './evictions.js'
 import { FaultContext, LossReported } from './fault-context.js'
 import type { SeedState } from './fault-context.js'
 import { configureJoin } from './faults/disks.js'
@@ -60,6 +61,7 @@ export interface WorldResult {
   /** The steps that were applicable and have ended, in their order. */
   readonly ranSteps: readonly WorldStepKind[]
   readonly reachedCases: readonly string[]
+  readonly evictionCount: number
   readonly simulatedSeconds: number
   /** Equal digests mean equal runs. */
   readonly traceDigest: string
@@ -164,6 +166,7 @@ class Run implements SeedState {
       settings: settingsOf(this.#plan),
       ranSteps: this.#ranSteps,
       reachedCases: casesReachedIn(this.#world),
+      evictionCount: evictionCountIn(this.#world),
       simulatedSeconds: this.#world.scheduler.nowMs / 1_000,
       traceDigest: this.#world.traceDigest,
       journal: this.#journal,
@@ -181,6 +184,8 @@ class Run implements SeedState {
       await operator.tenants.create(operator, random)
       await operator.converge()
       await this.#verifyFeatures()
+      if (operator.tenants.isCrowded && !operator.costs.lacksDescriptors())
+        this.fail('every node could keep all its tenants open')
     }
     if (!this.#has('standby')) return
     const applications = new Applications(
@@ -248,6 +253,8 @@ class Run implements SeedState {
       await compareWithBackup(operator)
     }
     if (this.#plan.checksCosts === true) await this.#checkCosts()
+    if (operator.tenants.isCrowded && evictionCountIn(this.#world) === 0)
+      this.fail('no node has evicted a tenant')
   }
 
   async #checkCosts(): Promise<void> {

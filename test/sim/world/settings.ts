@@ -18,16 +18,25 @@ export const featureFlags = {
   walDir: [],
   /** See `smallDiskBytes`. */
   'small disks': [],
-  /** See `fewDescriptors`. */
+  /** See `descriptorLimits`. */
   'few descriptors': [],
+  /** Another limit, and a dozen further tenants. */
+  'more tenants than descriptors': [],
 } as const satisfies Record<string, readonly string[]>
 
 export type Feature = keyof typeof featureFlags
 
 /** The capacity of each disk of a node with the feature `small disks`. */
 export const smallDiskBytes = 48 * 2 ** 20
-/** The limit of a node's process with the feature `few descriptors`. It suffices to open all partitions at once. */
-export const fewDescriptors = 80
+
+/** The limits of a node's process. The first suffices to open all partitions at once, but with `sleep` a node evicts some before that. */
+const descriptorLimits: Partial<Record<Feature, number>> = {
+  'few descriptors': 80,
+  'more tenants than descriptors': 88,
+}
+
+export const descriptorsMaxOf = (features: readonly Feature[]): number =>
+  Math.min(...features.map((feature) => descriptorLimits[feature] ?? Infinity))
 
 /** The kinds of typed partition. */
 export const storageSettings = {
@@ -55,7 +64,7 @@ export const allSettings: readonly Setting[] = [
 const either = (sets: readonly Setting[][], choices: readonly Setting[]): Setting[][] =>
   sets.flatMap((set) => [set, ...choices.map((choice) => [...set, choice])])
 
-/** Every combination of settings that a seed can have. A standby needs a database. */
+/** Every combination of settings that a seed can have. A standby needs a database, and eviction needs tenants that sleep. */
 export const possibleSettings: readonly (readonly Setting[])[] = (
   Object.keys(featureFlags) as Feature[]
 )
@@ -67,6 +76,11 @@ export const possibleSettings: readonly (readonly Setting[])[] = (
     ),
   )
   .filter((set) => !set.includes('standby') || set.includes('database'))
+  .filter(
+    (set) =>
+      !set.includes('more tenants than descriptors') ||
+      (set.includes('sleep') && set.includes('tenants') && !set.includes('few descriptors')),
+  )
 
 export interface WorldSettings {
   readonly features: readonly Feature[]

@@ -247,11 +247,22 @@ async function checkProgress(
       const times = await Promise.all([...goals].map(([goal, run]) => within(bound, goal, run)))
       step.note(`progress: ${Math.round(Math.max(...times))} of ${timeoutMs} ms`)
       await checkReplicate(step, core, bound)
+      if (round === 0 && operator.tenants.isCrowded) await checkCrowd(step, client, bound)
       await sleep(integerBetween(random, 0, 3_000))
     }
   } finally {
     await client.close()
   }
+}
+
+/** The core serves every tenant that is on all nodes, although they do not fit at once. Those that wait for room get a further bound. */
+async function checkCrowd({ operator }: FaultContext, client: Client, bound: Bound): Promise<void> {
+  const { tenants, otherPartitions } = operator
+  const served = tenants.all.filter(({ name }) => otherPartitions.get(name) === 'all')
+  const longer = { ...bound, ms: 2 * bound.ms }
+  await Promise.all(
+    served.map((tenant) => within(longer, tenant.name, () => tenants.writeAndRead(client, tenant))),
+  )
 }
 
 function describeLeader({ nodes, operator }: FaultContext, partition: string): string {

@@ -24,7 +24,9 @@ export class Directory {
   }
 
   get usedBytes(): number {
-    return [...this.entries.values()].reduce((sum, { usedBytes }) => sum + usedBytes, blockBytes)
+    let sum = blockBytes
+    for (const inode of this.entries.values()) sum += inode.usedBytes
+    return sum
   }
 
   /** A durable copy of everything that programs see in it. */

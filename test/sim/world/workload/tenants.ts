@@ -24,24 +24,34 @@ export interface Tenant {
 const patiently = { timeoutMs: 20_000 }
 /** A timer that is due later was set after a clock had been an hour ahead. No check waits for it. */
 const timerMsMax = 120_000
+/** With these, a node cannot keep all tenants open. */
+const crowdCount = 12
 const definition = tenantAfter(0)
 
 export class Tenants {
   readonly all: Tenant[] = []
   /** When the last timer is due, by the wall clock, of those within `timerMsMax`. */
   lastDueMs = 0
+  readonly isCrowded: boolean
   #lastId = 0
+
+  constructor(isCrowded: boolean) {
+    this.isCrowded = isCrowded
+  }
 
   /** Creates them, unless they exist. */
   async create(operator: Operator, random: Random): Promise<void> {
     if (this.all.length > 0) return
-    for (const [at, isDatabase] of [hasDriver, hasDriver, false].entries())
+    for (let at = 0; at < 3 + (this.isCrowded ? crowdCount : 0); at++) {
+      const isDatabase = hasDriver && at % 3 < 2
       this.all.push({ name: `tenant${at}`, isDatabase, writes: new Set(), timers: new Map() })
+    }
     // Two placed partitions give a new node something to take.
     const onEveryNode = anyOf(random, [...this.all, null])?.name
-    for (const { name: partition, isDatabase } of this.all) {
+    for (const [at, { name: partition, isDatabase }] of this.all.entries()) {
       const machine = isDatabase ? tenantMachine : 'key-value'
-      const replicas = operator.nodes.names.length < 3 || partition === onEveryNode ? 0 : 3
+      const isEverywhere = partition === onEveryNode || (at >= 3 && at % 4 > 0)
+      const replicas = operator.nodes.names.length < 3 || isEverywhere ? 0 : 3
       await operator.administer(`create ${partition}`, (cluster, options) =>
         cluster.createPartition({ partition, machine, replicas, ...options }),
       )
@@ -49,16 +59,26 @@ export class Tenants {
     }
   }
 
-  /** The pauses let calls meet partitions that are awake, that are closing, and that sleep. */
+  /** The pauses let calls meet partitions that are awake, that are closing, and that sleep. A crowd is also called all at once, and in turn. */
   async callSome(client: Client, random: Random): Promise<void> {
-    const callAfterPause = async (tenant: Tenant): Promise<void> => {
-      await sleep(integerBetween(random, 0, 6_000))
+    const order = this.isCrowded
+      ? anyOf(random, ['at random', 'at once', 'in turn'] as const)
+      : 'at random'
+    const callAfterPause = async (tenant: Tenant, at: number): Promise<void> => {
+      const pauseMs = integerBetween(random, 0, 6_000)
+      await sleep({ 'at random': pauseMs, 'at once': 0, 'in turn': 400 * at }[order])
       const writes = anyOf(random, [true, true, false])
-      await (writes ? this.#write(client, tenant, random) : readTenant(client, tenant)).catch(
+      const afterMs = anyOf(random, [0, integerBetween(random, 1, 20_000)])
+      await (writes ? this.#write(client, tenant, afterMs) : readTenant(client, tenant)).catch(
         ignoreOutage,
       )
     }
     await Promise.all(this.all.filter(() => anyOf(random, [true, true, false])).map(callAfterPause))
+  }
+
+  /** One write and one read, neither of which may fail. */
+  async writeAndRead(client: Client, tenant: Tenant): Promise<void> {
+    await this.#write(client, tenant, 0)
   }
 
   /** @returns its rows. @throws Violation unless they have each acknowledged write once, and with `hasFired` each timer up to `lastDueMs`. */
@@ -79,12 +99,12 @@ export class Tenants {
     if (dueMs <= Date.now() + timerMsMax) this.lastDueMs = Math.max(this.lastDueMs, dueMs)
   }
 
-  async #write(client: Client, tenant: Tenant, random: Random): Promise<void> {
+  /** @param afterMs above 0, a database sets a timer that writes. */
+  async #write(client: Client, tenant: Tenant, afterMs: number): Promise<void> {
     const id = ++this.#lastId
     if (!tenant.isDatabase) await client.keyValue(tenant.name).put(String(id), '', patiently)
     else {
       const { commands } = await client.machine(tenant.name, definition, patiently)
-      const afterMs = anyOf(random, [0, integerBetween(random, 1, 20_000)])
       if (afterMs > 0) {
         // A call that fails may have set its timer.
         const dueMs = await commands
