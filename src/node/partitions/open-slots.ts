@@ -14,7 +14,10 @@ interface Waiter {
 
 /** Each attempt waits for the disk most of the time. */
 const slotCount = 16
-/** When no replica has closed for this long, waiting is of no use, and an attempt takes what descriptors there are. */
+/** When no replica has closed for this long, the descriptors may be the program's or those of tenants in use. A call then leaves only
+ *  the reserve of the peers, and room for so many of their replicas. */
+const stall = { ms: 50, peerCount: 2 }
+/** After this long, waiting is of no use, and an attempt takes what descriptors there are. */
 const patienceMs = 5_000
 const pollMs = 50
 
@@ -89,7 +92,8 @@ export class OpenSlots {
   }
 
   #fits(purpose: 'peer' | 'call', { sinceMs }: Waiter): boolean {
-    const isOverdue = performance.now() >= Math.max(sinceMs, this.#closedMs) + patienceMs
-    return isOverdue || this.#budget.roomFor(purpose) > this.#busyCount
+    const stalledMs = performance.now() - Math.max(sinceMs, this.#closedMs)
+    if (stalledMs >= patienceMs || this.#budget.roomFor(purpose) > this.#busyCount) return true
+    return stalledMs >= stall.ms && this.#budget.roomFor('peer') > this.#busyCount + stall.peerCount
   }
 }
