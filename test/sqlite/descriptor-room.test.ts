@@ -20,3 +20,19 @@ test('a call does not wait for descriptors that the program holds', async (t) =>
 
   await t.notThrowsAsync(node.keyValue('tenant').put('key', 'value', { timeoutMs: 1_000 }))
 })
+
+test('a start opens no more tenants at once than fit', async (t) => {
+  const options = { machines, sleepAfterMs: 3_600_000 }
+  const { node: roomy } = await openLone(t, options)
+  await roomy.ready()
+  for (let number = 0; number < 20; number++)
+    await roomy.cluster.createPartition({ partition: `t${number}`, machine: 'store' })
+  await roomy.close()
+  currentWorld()!.current.machine.descriptorsMax = 56
+
+  const { node, problems } = await openLone(t, options)
+
+  await t.notThrowsAsync(node.ready())
+  t.true(node.status().sleepingCount! >= 12)
+  t.deepEqual(problems, [])
+})

@@ -196,10 +196,12 @@ export class PartitionHost {
    *  @throws ERR_CLOSED; ERR_INVALID_ARGUMENT when it is open already. */
   async want(request: PartitionRequest): Promise<SupervisedPartition> {
     const partition = this.supervisor.partitionFor(request)
-    if (request.requester === 'cluster' && (await this.sleepers.resume(partition, request)))
-      return partition
-    this.supervisor.assertMayOpen(request.name)
-    partition.want(request)
+    const open = (): void => {
+      this.supervisor.assertMayOpen(request.name)
+      partition.want(request)
+    }
+    if (request.requester === 'cluster') await this.sleepers.resume(partition, request, open)
+    else open()
     return partition
   }
 

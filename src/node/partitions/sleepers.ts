@@ -128,14 +128,27 @@ export class Sleepers {
   }
 
   /** Leaves a replica closed that slept when the node last ran, or for which there is no room. One whose keys are missing is opened,
-   *  and so reports that at once. @returns whether it sleeps. */
-  async resume(partition: SupervisedPartition, request: PartitionRequest): Promise<boolean> {
+   *  and so reports that at once. @param open is called in the same step that finds room, so that no other start counts on that room. */
+  async resume(
+    partition: SupervisedPartition,
+    request: PartitionRequest,
+    open: () => void,
+  ): Promise<void> {
     const { name, created } = request
     const isInherited = this.#inherited.get(name) === created
     this.#inherited.delete(name)
-    const directory = this.#directoryOf(name)
-    const note = isInherited ? readSleepNote(directory) : null
-    if (note?.created !== created) return this.#defer(partition, request, isInherited)
+    const note = isInherited ? readSleepNote(this.#directoryOf(name)) : null
+    if (note?.created !== created) await this.#defer(partition, request, isInherited, open)
+    else if (!(await this.#sleepOn(partition, request, note))) open()
+  }
+
+  /** @returns whether it sleeps. */
+  async #sleepOn(
+    partition: SupervisedPartition,
+    request: PartitionRequest,
+    note: SleepNote,
+  ): Promise<boolean> {
+    const [{ name }, directory] = [request, this.#directoryOf(request.name)]
     if (note.distrust !== undefined) partition.distrust = dueRepair(name, note.distrust)
     if (!this.isEnabled || !this.#ports.mayUse('sleeping-partitions')) return false
     const hasKeys = await assertHasKeys(directory, note, this.#ports.keys()).then(
@@ -308,20 +321,25 @@ export class Sleepers {
     partition: SupervisedPartition,
     { name, isTenant, stateMachine }: PartitionRequest,
     isInherited: boolean,
-  ): Promise<boolean> {
+    open: () => void,
+  ): Promise<void> {
     const { budget, supervisor } = this.#ports
-    const hasRoom = (): boolean => budget.roomFor('work') > supervisor.openingCount
-    if (!isTenant || supervisor.get(name) !== undefined) return false
+    const mayOpen = (): boolean =>
+      !isTenant ||
+      supervisor.get(name) !== undefined ||
+      budget.roomFor('work') > supervisor.openingCount
     // The first tenants that open show whether their kind can sleep.
     const endMs = performance.now() + openWaitMs
     const isUnknown = (): boolean => !this.#kinds.has(stateMachine) && supervisor.openingCount > 0
-    while (isUnknown() && !hasRoom() && performance.now() < endMs) await pause(pollMs)
+    while (isUnknown() && !mayOpen() && performance.now() < endMs) await pause(pollMs)
     const kind = this.#kinds.get(stateMachine)
-    if (!kind || hasRoom() || supervisor.get(name) !== undefined) return false
+    if (!kind || mayOpen()) {
+      open()
+      return
+    }
     this.#sleep(partition, new Sleeper(null, kind.machine))
     if (isInherited && this.#inheritedDistrust !== undefined)
       this.distrust(partition, this.#inheritedDistrust)
-    return true
   }
 
   #sleep(partition: SupervisedPartition, sleeper: Sleeper): void {
