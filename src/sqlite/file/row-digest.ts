@@ -27,6 +27,8 @@ export async function* rowChunks(
   signal: AbortSignal,
   rules: Rules,
 ): AsyncGenerator<Uint8Array, void> {
+  // The reader may have been closed while its caller waited.
+  signal.throwIfAborted()
   let slice = ''
   const lines = linesOf(reader, rules)
   // A connection cannot be closed in the middle of a statement.
