@@ -33,6 +33,10 @@ export async function checkRawMachine(
     const directory = path.join(parent, name)
     await mkdir(directory)
     const machine = await factory({ partition: 'checked', directory })
+    if (machines.includes(machine)) {
+      const message = 'the factory returned the same machine twice; each replica needs a new one'
+      throw new ClustorError('ERR_INVALID_ARGUMENT', message)
+    }
     machines.push(machine)
     return machine
   }
@@ -95,7 +99,10 @@ class ReplicaPair {
   async #apply(payload: Buffer): Promise<unknown> {
     const index = (this.#index = asIndex(this.#index + 1))
     const run = async (machine: StateMachine, bytes: Buffer): Promise<unknown> => {
-      const [result] = await machine.apply([{ index, term: asTerm(1), payload: bytes }])
+      const results: unknown = await machine.apply([{ index, term: asTerm(1), payload: bytes }])
+      if (!Array.isArray(results) || results.length !== 1)
+        throw new Error('apply must return an array with one result for each entry')
+      const result: unknown = results[0]
       // A node copies bytes, but not those inside an object.
       return isBytes(result) ? Buffer.from(result) : result
     }

@@ -57,3 +57,22 @@ for (const [what, factory] of Object.entries(mistakes)) {
     })
   })
 }
+
+test('a missing result fails the check, as it stops a replica', async (t) => {
+  const checked = checkMachine(
+    () => ({ apply: () => [] }),
+    (machine) => machine.propose('one'),
+  )
+
+  await t.throwsAsync(checked, { code: 'ERR_MACHINE_CHECK', message: /one result for each entry/ })
+})
+
+test('a factory must not return one machine twice, which would always equal itself', async (t) => {
+  const only = register(view)
+  const checked = checkMachine(
+    () => only,
+    (machine) => machine.propose('one'),
+  )
+
+  await t.throwsAsync(checked, { code: 'ERR_INVALID_ARGUMENT', message: /same machine twice/ })
+})
