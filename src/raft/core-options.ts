@@ -77,6 +77,8 @@ export interface CoreOptions {
   /** This replica neither votes nor campaigns until the entry at this index is committed and durable here; default 0. For one
    *  whose log was lost: docs/explanation/replica-loss.md, "A corrupt log". */
   readonly abstainBefore?: LogIndex
+  /** While it abstains, it ignores messages of earlier terms than this; default 0. The lost log would have rejected them. */
+  readonly termMin?: number
   /** Whether entries may be applied before they are durable here, once a quorum has them; default true. */
   readonly applyBeforeDurable?: boolean
   /** Whether a leader that was removed, or made a learner, steps down when it applies that; default true. */

@@ -24,6 +24,7 @@ const defaultLimits: CoreLimits = {
   committedBytesMax: 4 * mebibyte,
   applyingBytesMax: 16 * mebibyte,
   abstainBefore: 0 as LogIndex,
+  termMin: 0,
   applyBeforeDurable: true,
   stepDownOnRemoval: true,
   membershipGuard: 'strict',

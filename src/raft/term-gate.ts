@@ -3,12 +3,14 @@ import { promisesLease } from './lease.js'
 import { respondToAppend, respondToCandidate } from './outbox.js'
 import type { Message } from './messages.js'
 import { becomeFollower, followNewerCandidate } from './roles.js'
-import type { CoreState } from './state.js'
+import { abstains, type CoreState } from './state.js'
 
 /** Brings the terms in line before a message is handled (Raft §5.1).
  *  @returns whether the message is to be handled: it is of the current term then, or a pre-vote. */
 export function passTermGate(state: CoreState, message: Message): boolean {
   if (!isFromMember(state, message)) return false
+  // A deposed leader still counts on what the lost log held.
+  if (message.term < state.limits.termMin && abstains(state)) return false
   if (message.term < state.term) return answerOldTerm(state, message)
   if (isHeldBackByLease(state, message)) return false
   if (message.term === state.term) return true

@@ -62,6 +62,8 @@ export interface ReplicaOptions<Machine extends StateMachine> {
   readonly machine: Machine
   /** The log was lost and begins anew: this replica votes for nobody before this entry is back (docs/explanation/replica-loss.md). */
   readonly abstainBefore?: LogIndex | undefined
+  /** Until then it ignores leaders of earlier terms. */
+  readonly termMin?: number | undefined
   /** Where snapshots are kept; absent: none are taken, and the log stays whole. */
   readonly snapshots?: SnapshotStore | undefined
   /** The newest one, whose state the machine has; absent: the log is replayed from its first entry. */

@@ -79,7 +79,7 @@ test('a transfer does not time out because its sender keeps to a low rate', asyn
 test('a survivor that is forced in the middle of its repair leads', async (t) => {
   const cluster = await started(t)
   for (const name of cluster.names) await cluster.stop(name)
-  await replaceLog(cluster.dataDir('n1'), partitionName, asIndex(1_000))
+  await replaceLog(cluster.dataDir('n1'), partitionName, { votesFrom: asIndex(1_000) })
   const logs = { [partitionName]: { created: 0, isReleased: true } } as const
   await new NodeFileWriter(new Volume(cluster.dataDir('n1'))).write({
     ...readAnyNodeFile(cluster.dataDir('n1'))!,

@@ -46,3 +46,23 @@ test('M17: it abstains until the entry that it was told is back, and committed',
   three.isolate(1).tick(100, 2, 3)
   t.is(three.leaders.filter(({ id }) => Number(id) !== 1).length, 1)
 })
+
+/** Replica 1 still takes itself for the leader, and counts on an entry of replica 5, whose log a later leader has released. */
+function hearDeposedLeader({ knowsTerm }: { readonly knowsTerm: boolean }): number {
+  const five = cluster(5).elect(1)
+  five.replica(1).propose(40)
+  five.settle().tick(6)
+  five.isolate(1).tick(100, 2, 3, 4, 5)
+  const { term, commitIndex } = five.replica(2).core.status()
+  five.replica(5).wipe({ abstainBefore: commitIndex, termMin: knowsTerm ? term : 0 })
+  five.checker.forget(5)
+  five.heal()
+  for (const id of [2, 3, 4]) five.isolate(id)
+  five.tick(6, 1)
+  return five.replica(5).core.status().term
+}
+
+test('a log that begins anew ignores a leader that was deposed before its release', (t) => {
+  t.throws(() => hearDeposedLeader({ knowsTerm: false }), { message: /R5/ })
+  t.is(hearDeposedLeader({ knowsTerm: true }), 0)
+})

@@ -44,6 +44,7 @@ export class SimulatedNode {
   incarnation = 1
   /** Set when its log was lost to rot: the entry before which it votes for nobody. */
   votesFrom: LogIndex | undefined
+  termMin = 0
   /** How many processes there were. */
   life = 0
   /** Of the process, or of none: another one in each life. */
@@ -109,6 +110,7 @@ export class SimulatedNode {
       voters,
       ...stored,
       abstainBefore: this.votesFrom,
+      termMin: this.termMin,
       machine,
       pullSnapshot: (from, contentHash) => this.#parts.pull(from, contentHash),
       membershipRestored: () => this.#parts.installed(),
@@ -159,13 +161,14 @@ export class SimulatedNode {
 
   /** Its log is lost to rot, and begins anew on another disk.
    *  @param votesFrom behind everything that it had acknowledged. */
-  replaceDisk(disk: Disk, votesFrom: LogIndex): void {
+  replaceDisk(disk: Disk, votesFrom: LogIndex, termMin: number): void {
     this.disk = disk
     this.stopCode = null
     // What waits was sent to the lost log, over a channel that has ended.
     this.#held = []
     this.incarnation += 1
     this.votesFrom = votesFrom
+    this.termMin = termMin
   }
 
   /** Its process ends and none comes after it. */

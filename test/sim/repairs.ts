@@ -89,10 +89,10 @@ export class Repairs {
     this.#busy.add(node)
     release(replica, node.id)
       .then(
-        ({ index }) => {
+        ({ index, term }) => {
           trace.add(`n${node.id} begins anew before ${index}`)
           faults.logReplaced += 1
-          node.replaceDisk(cluster.createDisk(), index)
+          node.replaceDisk(cluster.createDisk(), index, term)
           this.#returning.add(node)
         },
         (error: unknown) => {

@@ -64,11 +64,11 @@ function assertSameHistory(
 }
 
 /** A replica has lost its log: it leaves the partition, to come back as one that has promised nothing.
- *  @returns an index behind everything that was ever committed with its help. */
+ *  @returns an index behind everything that was ever committed with its help, and the term in which it was released. */
 export async function release(
   partition: Pick<Partition, 'status' | 'changeMembership' | 'read'>,
   replica: ReplicaId,
-): Promise<{ readonly index: LogIndex }> {
+): Promise<{ readonly index: LogIndex; readonly term: number }> {
   const status = partition.status()
   if (memberIds(status.configuration).includes(replica)) {
     assertMajorityWithout(status, replica)
@@ -80,7 +80,7 @@ export async function release(
     const hasJoined = memberIds(partition.status().configuration).includes(replica)
     if (hasJoined) return await release(partition, replica)
   }
-  return { index: partition.status().appliedIndex }
+  return { index: partition.status().appliedIndex, term: status.term }
 }
 
 /** The change that removes a voter is committed by a majority of those before it, and the one who leaves is none of them. */

@@ -39,6 +39,7 @@ interface PartitionParts<Machine extends StateMachine> {
   readonly stored: PartitionStorage & {
     readonly restored: RestoredSnapshot | undefined
     readonly abstainBefore: LogIndex | undefined
+    readonly termMin: number | undefined
   }
   readonly register: PeerRegister
   readonly machine: Machine

@@ -4,7 +4,6 @@ import path from 'node:path'
 import { reopenable } from '../../apply/state-machine.js'
 import type { MachineFactory, StateMachine } from '../../apply/state-machine.js'
 import type { ClustorError } from '../../base/errors.js'
-import type { LogIndex } from '../../base/ids.js'
 import { KeyValueMachine } from '../../key-value/machine.js'
 import { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Replica } from '../../replica/replica.js'
@@ -14,6 +13,7 @@ import type { Retain } from '../common/option-groups.js'
 import type { PeerRegister } from '../members/peer-register.js'
 import { PartitionProof } from '../proofs/partition-proof.js'
 import { foundersOf } from '../replicas/evidence.js'
+import type { ReplacedLog } from '../replicas/replaced-file.js'
 import type { OpenLog, ReplicaSpec } from '../replicas/evidence.js'
 import { wantedVoterCount } from '../replicas/fence-peers.js'
 import type { StateRebuild } from '../replicas/state-rebuild.js'
@@ -55,7 +55,7 @@ export function canSleep({ isTenant, machine }: RunningPartition): boolean {
 interface Start {
   readonly request: ReplicaSpec & OpenPartitionOptions
   readonly log: OpenLog
-  readonly votesFrom: LogIndex | undefined
+  readonly replaced: ReplacedLog | null
   readonly rebuild: StateRebuild
   readonly signal: AbortSignal
   readonly onStopped: (error: ClustorError) => void
@@ -64,7 +64,7 @@ interface Start {
 /** Closes the log if it fails. */
 export async function startPartition(
   host: ReplicaHost,
-  { request, log: { register, ...storage }, votesFrom, rebuild, signal, onStopped }: Start,
+  { request, log: { register, ...storage }, replaced, rebuild, signal, onStopped }: Start,
 ): Promise<RunningPartition> {
   const { ports, stateBudget } = host
   const [{ name, created, isTenant }, { log }] = [request, storage]
@@ -84,14 +84,15 @@ export async function startPartition(
       log,
       snapshots: storage.snapshots,
       restored: opened.restored,
-      abstainBefore: votesFrom,
+      abstainBefore: replaced?.votesFrom,
+      termMin: replaced?.termMin,
     }
     const identity = { name, created, isTenant, founders: foundersOf(ports.members, request) }
     const parts = { stored, register, machine, barrier, retain, onStopped }
     stateBudget.add(machine)
     const replica = createReplica(identity, parts, host)
     attachKeyValue(machine, replica, ports, host)
-    if (votesFrom !== undefined) register.noteRepair(() => !replica.status().abstains)
+    if (replaced !== null) register.noteRepair(() => !replica.status().abstains)
     const [service, proof] = [
       new ReplicaService(replica, ports.sqlServicesOf, ports.statusOf),
       new PartitionProof(replica, created, register),

@@ -1,11 +1,12 @@
 /** One partition on its node. This class reports events to `transitions.ts`, and carries out the actions that it returns. */
 import { ClustorError, messageOf } from '../../base/errors.js'
-import type { LogIndex, ReplicaId } from '../../base/ids.js'
+import type { ReplicaId } from '../../base/ids.js'
 import type { Partition, Replica } from '../../replica/replica.js'
 import { unlessAborted } from '../../replica/snapshots/unless-aborted.js'
 import { asClustorError } from '../../replica/stop-errors.js'
 import { withDiskCode } from '../../snapshot/disk-error.js'
 import type { ReplicaAction } from '../replicas/decide.js'
+import type { ReplacedLog } from '../replicas/replaced-file.js'
 import { circumstancesOf } from '../replicas/evidence.js'
 import type { OpenLog, ReplicaSpec } from '../replicas/evidence.js'
 import { abandoned } from '../replicas/findings.js'
@@ -279,7 +280,7 @@ export class SupervisedPartition {
     const tell = (event: PartitionEvent): unknown => signal.aborted || this.#dispatch(event)
     const attempt: Attempt = {
       signal,
-      start: (log, votesFrom) => this.#start(log, votesFrom, signal),
+      start: (log, replaced) => this.#start(log, replaced, signal),
       onAwaitingPeers: (need) => tell({ kind: 'awaits-peers', need }),
       onPeersAnswered: () => tell({ kind: 'peers-answered' }),
       onFinding: (finding) => signal.aborted || this.report(finding),
@@ -312,7 +313,7 @@ export class SupervisedPartition {
     })
   }
 
-  async #start(log: OpenLog, votesFrom: LogIndex | undefined, signal: AbortSignal): Promise<void> {
+  async #start(log: OpenLog, replaced: ReplacedLog | null, signal: AbortSignal): Promise<void> {
     const [{ host, onProblem, onOpened }, opener, request] = [
       this.#ports,
       this.#own(),
@@ -330,7 +331,7 @@ export class SupervisedPartition {
     const running = await startPartition(host, {
       request,
       log,
-      votesFrom,
+      replaced,
       rebuild,
       signal,
       onStopped,

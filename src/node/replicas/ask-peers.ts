@@ -49,17 +49,18 @@ export async function askLeader(
 }
 
 /** Has a leader of at least that epoch remove this replica.
- *  @returns an index behind everything that the replica had acknowledged, and the leader's epoch (0 from an older version). */
+ *  @returns an index behind everything that the replica had acknowledged, and the leader's epoch and term (0 from an older version). */
 export async function requestRelease(
   peers: Peers,
   { name, created, epochMin }: Creation & { readonly epochMin: number },
   signal: AbortSignal,
   onWait?: (why: string) => void,
-): Promise<{ readonly index: LogIndex; readonly epoch: number }> {
+): Promise<{ readonly index: LogIndex; readonly epoch: number; readonly term: number }> {
   const replica = peers.members.self
   const request = { call: 'release', partition: name, replica, created, epochMin }
   const answer = await askLeader(peers, request, signal, onWait)
-  return { index: asIndex(readInteger(answer, 'index')), epoch: Number(answer['epoch'] ?? 0) }
+  const [epoch, term] = [Number(answer['epoch'] ?? 0), Number(answer['term'] ?? 0)]
+  return { index: asIndex(readInteger(answer, 'index')), epoch, term }
 }
 
 export function askForCopies(

@@ -4,7 +4,6 @@ import { existsSync } from 'node:fs'
 import { readdir, readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 
-import type { LogIndex } from '../../base/ids.js'
 import { deletedMs } from '../../control-plane/apply-partition.js'
 import type { ControlPartition } from '../../control-plane/control-state.js'
 import { keepWithoutReaders } from '../../machine/storage/outside-readers.js'
@@ -89,11 +88,11 @@ export async function swapIn(dataDir: string, partition: string, staged: string)
 }
 
 /** Sets the files of a closed partition aside, so that its log begins anew.
- *  @param votesFrom see ReplacedLog. @throws what the file system says; the next `readReplacedLog` goes on then. */
+ *  @throws what the file system says; the next `readReplacedLog` goes on then. */
 export async function replaceLog(
   dataDir: string,
   partition: string,
-  votesFrom: LogIndex,
+  release: Omit<ReplacedLog, 'moving'>,
   files: Files = diskFiles,
 ): Promise<void> {
   const directory = path.join(dataDir, partition)
@@ -102,7 +101,7 @@ export async function replaceLog(
   const hasFiles = (await files.list(directory)).some(
     (name) => name !== replacedFileName && name !== 'machine',
   )
-  await writeReplacedFile(files, directory, { votesFrom, moving: hasFiles ? newAsideName() : null })
+  await writeReplacedFile(files, directory, { ...release, moving: hasFiles ? newAsideName() : null })
   await readReplacedLog(dataDir, partition, files)
 }
 

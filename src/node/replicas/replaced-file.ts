@@ -11,6 +11,8 @@ import type { Files } from '../../snapshot/files.js'
 export interface ReplacedLog {
   /** The replica votes for nobody before the entry at this index is back. */
   readonly votesFrom: LogIndex
+  /** Until then it ignores leaders of earlier terms. Written only behind the gate `release-0-8`. */
+  readonly termMin?: number
   /** Where the damaged files are going, in the data directory; null when all of them are there. */
   readonly moving: string | null
 }
@@ -40,9 +42,9 @@ export async function readReplacedFile(
     const message = `${path} has format ${found.format}, but this version supports ${format}; update clustor`
     throw new ClustorError('ERR_FORMAT_NEWER', message, { fields: { path } })
   }
-  const { votesFrom, moving = null } = found
-  if ((moving === null || isAsideName(moving)) && Number.isSafeInteger(votesFrom)) {
-    return { votesFrom: asIndex(votesFrom ?? 0), moving }
+  const { votesFrom, termMin = 0, moving = null } = found
+  if ((moving === null || isAsideName(moving)) && [votesFrom, termMin].every(Number.isSafeInteger)) {
+    return { votesFrom: asIndex(votesFrom ?? 0), ...(termMin > 0 && { termMin }), moving }
   }
   throw new ClustorError('ERR_LOG_CORRUPT', `${path} is malformed`, { fields: { path } })
 }

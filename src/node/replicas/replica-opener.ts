@@ -2,7 +2,6 @@
 import path from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'
-import type { LogIndex } from '../../base/ids.js'
 import type { Replica } from '../../replica/replica.js'
 import { askLeader, findOtherCopies, requestRelease } from './ask-peers.js'
 import { readReplacedLog, replaceLog } from './copies.js'
@@ -15,6 +14,7 @@ import { fencePeers } from './fence-peers.js'
 import type { FencePorts } from './fence-peers.js'
 import type { Finding } from './findings.js'
 import { Repair } from './repairs.js'
+import type { ReplacedLog } from './replaced-file.js'
 import { discardSleepNote, hasSleepNote } from './sleep-note.js'
 import { StateRebuild } from './state-rebuild.js'
 import { findingOf } from './stop-causes.js'
@@ -31,8 +31,8 @@ export interface OpenerPorts extends EvidenceSources, FencePorts {
 /** One attempt to open a replica. Once its signal is aborted, nothing that it reports has an effect. */
 export interface Attempt {
   readonly signal: AbortSignal
-  /** Starts the machine and the replica, and closes the log if that fails. @param votesFrom see ReplacedLog. */
-  start(log: OpenLog, votesFrom: LogIndex | undefined): Promise<void>
+  /** Starts the machine and the replica, and closes the log if that fails. */
+  start(log: OpenLog, replaced: ReplacedLog | null): Promise<void>
   /** The attempt cannot go on before the peers have accepted a rollback, or have released a lost log. */
   onAwaitingPeers(need: 'fence' | 'release'): void
   onPeersAnswered(): void
@@ -133,11 +133,12 @@ export class ReplicaOpener {
       attempt.onAwaitingPeers('release')
       onProblem(aboutPartition(name, 'gets a new copy from the other nodes', error))
       if (epochMin > 0) await logs.noteEpoch(name, created, epochMin)
-      const { index, epoch } = await this.#release(signal, (why) => repair.noteObstacle(why))
+      const { index, epoch, term } = await this.#release(signal, (why) => repair.noteObstacle(why))
       signal.throwIfAborted()
       attempt.onPeersAnswered()
       await noteOrigin(config.dataDir, name, { clusterId: members.clusterId, created })
-      await replaceLog(config.dataDir, name, index)
+      const storesTerm = term > 0 && members.belonging?.gates.includes('release-0-8') === true
+      await replaceLog(config.dataDir, name, { votesFrom: index, ...(storesTerm && { termMin: term }) })
       await logs.noteReleased(name, created, epoch)
       repair.noteReleased()
       this.#incarnation = incarnationMin && Math.max(incarnationMin, Date.now())
@@ -196,7 +197,7 @@ export class ReplicaOpener {
     })
     if ('error' in found) return found
     this.#log = found
-    await attempt.start(found, replaced?.votesFrom)
+    await attempt.start(found, replaced)
     return null
   }
 

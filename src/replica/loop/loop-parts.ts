@@ -37,6 +37,7 @@ export interface LoopParts {
   readonly log: ReplicaLog
   /** See ReplicaOptions. */
   readonly abstainBefore?: LogIndex | undefined
+  readonly termMin?: number | undefined
   /** See ReplicaOptions. */
   readonly hasUnsavedPeers?: () => boolean
   readonly applier: Applier
@@ -90,8 +91,8 @@ export function createCore(parts: LoopParts): Core {
   const recovered = withAppliedCommitted(recoveredState(log.recovered, restored), machine)
   // What a machine has in files of its own cannot be taken back: it gets nothing that a crash could still take from the log.
   const applyBeforeDurable = machine.durableIndex === undefined
-  const { abstainBefore = asIndex(0) } = parts
-  const rules = { applyBeforeDurable, abstainBefore, ...coreOptions(settings) }
+  const { abstainBefore = asIndex(0), termMin = 0 } = parts
+  const rules = { applyBeforeDurable, abstainBefore, termMin, ...coreOptions(settings) }
   return new Core({ id, voters, learners, random, recovered, ...rules })
 }
 

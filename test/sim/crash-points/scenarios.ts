@@ -49,7 +49,7 @@ export const scenarios: readonly Scenario[] = [
     after: 'snapshot 0, log to 0, term 0, vote 0, abstains before 40',
     async work({ log }: PartitionStorage, { files }: Machine): Promise<void> {
       await log.close()
-      await replaceLog('/data', 'p', asIndex(40), files)
+      await replaceLog('/data', 'p', { votesFrom: asIndex(40) }, files)
     },
   },
 ]
