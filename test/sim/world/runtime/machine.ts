@@ -17,8 +17,16 @@ export class Machine {
   turnMs = 0
   /** How much longer than usual a background call on a file takes. */
   extraCallMs: ((call: string, file: string) => number) | null = null
+  /** Background calls on the files below `prefix` do not begin until they are taken from `waiting`. */
+  hungDirectory: { readonly prefix: string; readonly waiting: (() => void)[] } | null = null
   /** Whether its processes can open another file. */
   hasDescriptors = true
+  /** Whether they can open or accept another connection. */
+  hasSockets = true
+  /** The share of its packets, in both directions, that the network loses. */
+  lossShare = 0
+  /** The network drops larger packets that it sends, and so everything behind them. */
+  packetBytesMax = Infinity
   /** How many descriptors a process can have before it cannot open another file. */
   descriptorsMax = Infinity
   /** How much of its JavaScript heap each process seems to use. */

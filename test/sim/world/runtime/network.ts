@@ -14,6 +14,8 @@ export class Network {
   readonly places = new Map<number | string, Place>()
   /** What resets each open socket, and the machine that has it. */
   readonly sockets = new Map<() => void, Machine>()
+  /** Ports to which other machines cannot make a new connection. */
+  readonly filteredPorts = new Set<number | string>()
   latencyMsMax = 0.55
   readonly #world: World
   readonly #cuts = new Set<{ readonly from: Machine; readonly to: Machine }>()
@@ -62,6 +64,14 @@ export class Network {
   drawLatencyMs(): number {
     const share = this.#world.between(0, 1)
     return share < 1 / 500 ? 200 : 0.05 + share * (this.latencyMsMax - 0.05)
+  }
+
+  /** How long TCP takes to get a packet through a lossy network. */
+  drawLossMs(from: Machine, to: Machine): number {
+    const share = from === to ? 0 : Math.max(from.lossShare, to.lossShare)
+    let delayMs = 0
+    while (share > 0 && this.#world.between(0, 1) < share) delayMs = 2 * delayMs + 200
+    return delayMs
   }
 
   #retransmit(): void {

@@ -85,7 +85,14 @@ export function installFiles(): void {
       // The real call would complete at a moment that the seed does not determine.
       if (call === undefined || isReal(file)) return notSimulated(name, file)
       const extraMs = world.current.machine.extraCallMs?.(name, file) ?? 0
-      return inThreadPool(world, callMs(world) + extraMs, () => call(world, file, ...rest))
+      const run = (): Promise<unknown> =>
+        inThreadPool(world, callMs(world) + extraMs, () => call(world, file, ...rest))
+      const { current } = world
+      const hung = current.machine.hungDirectory
+      if (hung === null || !file.startsWith(hung.prefix)) return run()
+      return new Promise((resolve) => {
+        hung.waiting.push(() => world.scheduler.after(0, current, () => resolve(run())))
+      })
     })
   }
 }

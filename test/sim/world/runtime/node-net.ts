@@ -114,6 +114,8 @@ class Socket extends Duplex {
   readonly #release: () => void
   #peer: Socket | null = null
   #keepAliveMs: number | null = null
+  /** When the last lost packet arrives, behind which the later ones wait. */
+  #stalledUntilMs = 0
 
   constructor(process: SimulatedProcess, remotePort: number, otherEnd: string) {
     super({ allowHalfOpen: false })
@@ -135,8 +137,13 @@ class Socket extends Duplex {
     const own = this.#process.machine
     const attempt = (): void => {
       if (this.destroyed) return
-      const { machine = own, server } = network.places.get(address.path ?? address.port ?? 0) ?? {}
-      if (!machine.isOn || !network.passes(own, machine) || !network.passes(machine, own)) {
+      const key = address.path ?? address.port ?? 0
+      const { machine = own, server } = network.places.get(key) ?? {}
+      const isFiltered = machine !== own && network.filteredPorts.has(key)
+      const passes = network.passes(own, machine) && network.passes(machine, own) && !isFiltered
+      if (!own.hasSockets) {
+        this.destroy(systemError('EMFILE', 'connect', String(key)))
+      } else if (!machine.isOn || !passes || network.drawLossMs(own, machine) > 0) {
         scheduler.after(synRetryMs, this.#process, attempt)
       } else if (server?.process.isAlive === true) {
         this.#establish(server)
@@ -204,7 +211,11 @@ class Socket extends Duplex {
     const accepted = new Socket(server.process, this.remotePort, otherEnd)
     accepted.#peer = this
     this.#peer = accepted
-    this.#world.scheduler.after(0, server.process, () => server.emit('connection', accepted))
+    this.#world.scheduler.after(0, server.process, () => {
+      // Without a descriptor, libuv accepts a connection with its spare one, and closes it.
+      if (server.process.machine.hasSockets) server.emit('connection', accepted)
+      else accepted.destroy()
+    })
     this.uncork()
     this.emit('connect')
   }
@@ -219,17 +230,25 @@ class Socket extends Duplex {
       sent.bytes += packet.length
     }
     if (peer.#process.isAlive) {
+      const [from, to] = [this.#process.machine, peer.#process.machine]
+      const { network, scheduler } = this.#world
+      if (from !== to && packet instanceof Buffer && packet.length > from.packetBytesMax)
+        this.#stalledUntilMs = Infinity
+      const lossMs = network.drawLossMs(from, to)
+      if (lossMs > 0)
+        this.#stalledUntilMs = Math.max(this.#stalledUntilMs, scheduler.nowMs + lossMs)
+      if (this.#stalledUntilMs === Infinity) return
       this.#inFlight.push(packet)
-      this.#transmit(peer)
+      this.#transmit(peer, Math.max(0, this.#stalledUntilMs - scheduler.nowMs))
     } else if (packet instanceof Buffer && peer.#process.machine.isOn) {
       peer.#send('reset')
     }
   }
 
   /** Each event delivers the oldest packet, so varying latencies do not reorder them. */
-  #transmit(peer: Socket): void {
+  #transmit(peer: Socket, delayMs = 0): void {
     const { network, scheduler } = this.#world
-    scheduler.after(network.drawLatencyMs(), peer.#process, () => {
+    scheduler.after(delayMs + network.drawLatencyMs(), peer.#process, () => {
       if (network.passes(this.#process.machine, peer.#process.machine)) {
         peer.#receive(this.#inFlight.shift()!)
       } else {
