@@ -92,7 +92,12 @@ export type { PartitionHistory } from './base/history.js'
 export type { Payload } from './base/values.js'
 export type { ForwardedResult, ForwardOptions, HistoryOptions } from './replica/replica-api.js'
 export type { ProposeResult } from './replica/proposals/proposals.js'
-export type { PartitionStatus, PeerProgress } from './replica/status/partition-status.js'
+export type {
+  PartitionStatus,
+  PeerProgress,
+  ReplacedLeader,
+  ReplacementCause,
+} from './replica/status/partition-status.js'
 export type { LocalRead, ReadOptions } from './replica/reads/read-gate.js'
 export { Partition } from './node/partitions/partition-class.js'
 export type { ProposeOptions, SubscribeOptions } from './replica/replica.js'

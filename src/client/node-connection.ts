@@ -32,6 +32,8 @@ const overdueCheckMs = 100
 type ConnectionContext = Omit<ClientContext, 'options' | 'random'> & {
   /** The connection ends with the handshake, and takes no place among the node's clients. */
   readonly isProbe?: true
+  /** Makes the hello of a probe so much larger. */
+  readonly paddingBytes?: number
 }
 
 /** A request that was sent and is not answered. Exactly one of `answered` and `failed` is called, unless it was forgotten. */
@@ -160,7 +162,7 @@ export class NodeConnection {
   }
 
   #sayHello(): void {
-    const { cluster, isProbe, ofNode } = this.#context
+    const { cluster, isProbe, ofNode, paddingBytes = 0 } = this.#context
     this.#socket.writer.frame(
       encodeGreeting('hello', {
         ...protocolVersions,
@@ -168,6 +170,7 @@ export class NodeConnection {
         cluster,
         histories: true,
         ...(isProbe && { probe: true }),
+        ...(paddingBytes > 0 && { padding: ' '.repeat(paddingBytes) }),
         ...(ofNode && { forwarder: true }),
       }),
     )

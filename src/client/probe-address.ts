@@ -8,7 +8,9 @@ import { NodeConnection } from './node-connection.js'
 /** Makes a client's handshake with an address, and hangs up. @returns why that failed; null if it did not. */
 export function probeAddress(
   address: string,
-  settings: Pick<ClientContext, 'cluster' | 'secure' | 'connectTimeoutMs'>,
+  settings: Pick<ClientContext, 'cluster' | 'secure' | 'connectTimeoutMs'> & {
+    readonly paddingBytes?: number
+  },
   signal: AbortSignal,
 ): Promise<ClustorError | null> {
   return new Promise((resolve) => {

@@ -29,6 +29,7 @@ import type { PeerNetwork } from './members/peer-network.js'
 import { assertServes, isPartOfLeaving } from './members/phase.js'
 import type { NodeOptions } from './node-options.js'
 import type { NodeStatus } from '../replica/status/node-status.js'
+import type { ClientAccess } from '../replica/loop/leader-replacement.js'
 import type { PartitionStatus } from '../replica/status/partition-status.js'
 import { Administration } from './observe/administration.js'
 import { CatchUp } from './observe/catch-up.js'
@@ -171,6 +172,7 @@ export class NodeParts {
       peersWithout: (gate) => membership.contact.peersWithout(gate),
       voterCountOf: (name) => this.cluster.reconciler.voterCountOf(name),
       observerOf: (name) => writes.observerOf(name),
+      clientAccess: this.#clientAccess(nameOf),
       sqlServicesOf,
       statusOf: (replica) => this.#withSleep(replica.status()),
       // A proven read waits for `_control`, which is itself a partition of this host.
@@ -194,6 +196,19 @@ export class NodeParts {
     this.administration = this.#openAdministration(network, catchUp, writes)
 
     this.#connect(calls, events, writes)
+  }
+
+  #clientAccess(nameOf: (replica: ReplicaId) => string | null): ClientAccess {
+    return {
+      outageSinceMs: () => this.administration.probes.outageSinceMs,
+      fitnessOf: (replica) => {
+        const node = nameOf(replica) ?? ''
+        const state = this.authority.state.nodes.find((each) => each.node === node)?.state
+        return (state ?? 'active') === 'active'
+          ? this.administration.probes.fitnessOf(node)
+          : 'unfit'
+      },
+    }
   }
 
   /** Gives the parts their peers' calls and their node's events. */
@@ -342,7 +357,7 @@ export class NodeParts {
       members,
       writes,
       recentEvents: this.base.recentEvents,
-      probe: (address) => this.forwarder.probe(address),
+      probe: (address, paddingBytes) => this.forwarder.probe(address, paddingBytes),
       tasks,
       logger,
       settings: this.#comparedSettings(),

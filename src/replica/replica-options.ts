@@ -13,6 +13,7 @@ import type { PieceSource } from '../transport/peer/pull-frames.js'
 import type { PeerMessage } from '../transport/wire/message-codec.js'
 import type { PartitionLink } from '../transport/peer/transport.js'
 import type { ReplicaLog } from '../wal/replica-log.js'
+import type { ClientAccess } from './loop/leader-replacement.js'
 import type { RestoredSnapshot } from './replica-start.js'
 import type { ReplicaObserver } from './proposals/proposal-times.js'
 import type { ReadGate } from './reads/read-gate.js'
@@ -44,6 +45,8 @@ export interface ReplicaOptions<Machine extends StateMachine> {
   readonly createdMs?: number | undefined
   /** Whether a peer may be waiting until its admission is stored. */
   readonly hasUnsavedPeers?: () => boolean
+  /** Absent: a leader stays whether or not clients can connect to its node. */
+  readonly clientAccess?: ClientAccess
   /** Why no proposal for the state machine is accepted now; null if they are. */
   readonly writeRefusal?: () => ClustorError | null
   /** Whether subscribers get the last entry of each group, with an empty payload; by default they do not. */

@@ -44,6 +44,7 @@ import type {
 import { optionKeys } from './replica-api.js'
 import type { ReplicaLink, ReplicaOptions } from './replica-options.js'
 import { applierState } from './replica-start.js'
+import { graceMsDefault } from './settings.js'
 import { createSnapshots } from './snapshots/create-snapshots.js'
 import type { Compaction, SnapshotStatus } from './snapshots/snapshot-status.js'
 import type { Snapshots } from './snapshots/snapshots.js'
@@ -57,9 +58,6 @@ import { retune } from './tuning.js'
 import type { Tuning } from './tuning.js'
 
 export type { ProposeOptions, SessionOptions, SubscribeOptions }
-
-/** Waiting writes keep most of their default timeout. */
-const graceMsDefault = 2_500
 
 /** This node's part in one partition, as programs see it; the node ends it. */
 export type Partition<Machine extends StateMachine = StateMachine> = Pick<

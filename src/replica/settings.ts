@@ -15,6 +15,7 @@ export type ReplicaSettings = Pick<
   | 'checkQuorum'
   | 'loopStallMsMax'
   | 'syncStallMs'
+  | 'diskLagMsMax'
   | 'promotionLagEntriesMax'
   | 'promotionRounds'
   | 'inflightMessagesMax'
@@ -51,6 +52,9 @@ const batchCountMax = 16_384
 export const deadlineTicks = 5
 /** Ticks between two attempts to write again what a full disk refused. */
 export const diskRetryTicks = 10
+
+/** How long open transactions may delay a planned transfer. Waiting writes keep most of their default timeout. */
+export const graceMsDefault = 2_500
 
 /** How old a leadership is, at least, when it is handed over on request. */
 const leadershipMsMin = 750

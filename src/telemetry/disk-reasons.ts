@@ -80,7 +80,7 @@ export const diskReasons = {
     errors: [],
     find: ({ syncMs, node }) => when(syncMs > syncMsMax, node, { syncMs }),
     sentence: ({ syncMs }, node) => `The disk of ${node} is slow: a sync takes about ${syncMs} ms`,
-    help: 'Transfer its leaderships with `clustor nodes drain NODE`. Repair the disk, or move `walDir` to a faster one. Then run `clustor nodes resume NODE`.',
+    help: 'Transfer its leaderships with `clustor nodes drain NODE`. Repair the disk, or move `walDir` to a faster one. Then run `clustor nodes resume NODE`. With the option `diskLagMsMax`, the leader of a database hands over by itself.',
   }),
   'disk-unsafe': row({
     meaning: 'A file system of the node is mounted so that a sync does not reach the device.',

@@ -28,6 +28,22 @@ function howLong({ count, longestMs }: EventFacts): string {
   return count === 1 ? `for ${span}` : `${count} times within a minute, for up to ${span}`
 }
 
+const replacementCauses: Readonly<Partial<Record<string, string>>> = {
+  'disk-full': 'the disk of NODE was full',
+  'no-descriptors': 'NODE had no file descriptor left',
+  'disk-hung': 'the disk of NODE did not answer',
+  'log-unreadable': 'NODE could not read the entries that a follower lacked',
+  'no-commits': 'NODE saw no commits, and found a voter that the leader did not reach',
+  uncallable: 'no client could connect to NODE',
+  'disk-slow': 'the disk of NODE was far slower than those of the others',
+}
+
+export const replacementSentence = (
+  { partition, name = '' }: Pick<EventFacts, 'partition' | 'name'>,
+  node: string,
+): string =>
+  `The leader of ${partition} was replaced, because ${(replacementCauses[name] ?? name).replace('NODE', () => node)}`
+
 /** The rows of the table in reasons.ts that are about recent events. */
 export const eventReasons = {
   'crash-loop': row<CrashLoopFacts>({
@@ -82,6 +98,17 @@ export const eventReasons = {
       `${partition} lost its leader and elected ${node}${count === 1 ? '' : ` ${count} times within a minute`}`,
     help: '`clustor why --since 1h` shows whether the leaders stalled or restarted. Otherwise check the network between the nodes, or raise `electionTimeoutMsMin` and `electionTimeoutMsMax`.',
   }),
+  'leader-replaced': row<EventFacts>({
+    rank: 'note',
+    canWait: true,
+    meaning:
+      'Within the last minute, the node has [replaced a leader](../explanation/liveness.md#why-a-leader-changes) that ran but did not serve.',
+    check: null,
+    errors: [],
+    find: eventsOf('replacement'),
+    sentence: replacementSentence,
+    help: 'If the cause lasts, `clustor why` reports it with its remedy.',
+  }),
   'timer-failed': row<EventFacts>({
     canWait: true,
     meaning: 'The command of a timer was rejected within the last hour.',
@@ -98,6 +125,7 @@ const incidentRules = {
   stall: { code: 'event-loop-lag', durationMsMin: harmfulDelayMs },
   'slow-call': { code: 'slow-call', durationMsMin: recordedCallMsMin },
   election: { code: 'leader-lost', durationMsMin: 0 },
+  replacement: { code: 'leader-replaced', durationMsMin: 0 },
   timer: { code: 'timer-failed', durationMsMin: 0 },
 } as const satisfies Record<EventKind, object>
 
@@ -110,6 +138,7 @@ export function reasonOfEvent(event: EventFacts, node: string): Reason | null {
   if (event.longestMs < durationMsMin) return null
   const { sentence, help } = eventReasons[code]
   // One lost node causes an election in each of its partitions, and those are one incident.
-  const subject = event.kind === 'election' ? node : (event.partition ?? node)
+  const isOfNode = event.kind === 'election' || event.kind === 'replacement'
+  const subject = isOfNode ? node : (event.partition ?? node)
   return { code, subject, sentence: `${sentence(event, node)}.`, help, evidence: { ...event } }
 }

@@ -39,6 +39,7 @@ export interface Facts extends StandingFacts {
   readonly crashLoop?: CrashLoopFacts | null
   /** Connected nodes whose client address does not answer this one. */
   readonly unreachableClients?: readonly ClientAddressFacts[]
+  readonly lossyLinks?: readonly LossyLinkFacts[]
   /** Where the data are; null while nobody has looked. */
   readonly disk: { readonly freeBytes: number; readonly totalBytes: number } | null
   /** Until the first certificate of the node's chain expires; null without TLS. */
@@ -57,13 +58,13 @@ export interface Facts extends StandingFacts {
   readonly intactCopies?: readonly IntactCopyFacts[]
 }
 
-export type EventKind = 'stall' | 'slow-call' | 'election' | 'timer'
+export type EventKind = 'stall' | 'slow-call' | 'election' | 'replacement' | 'timer'
 
 /** The recent events of one kind that have the same partition and name. */
 export interface EventFacts {
   readonly kind: EventKind
   readonly partition?: string
-  /** Of the call. */
+  /** Of the call, or the cause of a replacement. */
   readonly name?: string
   readonly error?: string
   /** The slowest statement of the last call, without its values. */
@@ -111,6 +112,16 @@ export interface CrashLoopFacts {
 export interface ClientAddressFacts extends UnreachableFacts {
   /** Whether the address has answered since this node started. */
   readonly wasReachable: boolean
+  /** Another node that the address does answer. */
+  readonly reachedBy?: string
+}
+
+/** The connection from another node has stalled `count` times lately. */
+export interface LossyLinkFacts {
+  readonly peer: string
+  readonly count: number
+  /** Instead, so many large probes of that node have timed out, while it answered small ones. */
+  readonly dropsLarge?: true
 }
 
 export type Activity = 'commit' | 'apply' | 'snapshot' | 'backup'

@@ -124,6 +124,14 @@ function describeBoth(first: Incident, next: Incident): Incident {
       ...first,
       sentence: `Several partitions lost their leader and elected ${first.subject}.`,
     }
+  if (
+    first.code === 'leader-replaced' &&
+    first.evidence['partition'] !== next.evidence['partition']
+  )
+    return {
+      ...first,
+      sentence: first.sentence.replace(/^The leader of \S+ was/, 'Several leaders were'),
+    }
   return Number(next.evidence['longestMs']) > Number(first.evidence['longestMs']) ? next : first
 }
 

@@ -1,5 +1,5 @@
 import { shellWord } from '../base/shell-word.js'
-import type { ClientAddressFacts, Facts, SiteFacts } from './facts.js'
+import type { ClientAddressFacts, Facts, LossyLinkFacts, SiteFacts } from './facts.js'
 import { inPartitions, row, when } from './reason-row.js'
 import { forceCommand, keysFlag, listOf } from './remedies.js'
 
@@ -22,6 +22,20 @@ export const nodeReasons = {
       site.commands === null
         ? `Stop ${node}. To add it again as a new node, run \`clustor recover set-aside ${shellWord(site.dataDir)}${keysFlag(site)}\` on its machine and start it. That deletes nothing.`
         : `Stop ${node}. To add it again as a new node, rename its data directory and start it with \`${site.commands.start}\`. Keep the old directory until the node has caught up.`,
+  }),
+  'packets-lost': row<LossyLinkFacts>({
+    rank: 'fault',
+    meaning:
+      'The connection from another node has stalled for 200 ms or fallen silent three times within 30 s, most recently within 10 s; or three large probes of it in a row have timed out, while it answered small ones. If all such links have one node in common, its network is named.',
+    check: null,
+    errors: [],
+    find: ({ lossyLinks = [] }) =>
+      lossyLinks.map((evidence) => ({ subject: evidence.peer, evidence })),
+    sentence: ({ peer, count, dropsLarge }, node) =>
+      dropsLarge === true
+        ? `Large packets from ${node} to ${peer} are dropped, while small ones arrive`
+        : `Packets from ${peer} to ${node} are being lost or delayed: the connection stalled ${count} times within 30 s`,
+    help: 'Check the network between the two machines for errors (`ip -s link`) and for a path that drops large packets (`tracepath`). `clustor nodes list` shows their addresses.',
   }),
   'quorum-lost': row<LostQuorums>({
     rank: 'outage',
@@ -66,7 +80,11 @@ export const nodeReasons = {
     sentence: ({ node: other, address, error }, node) =>
       `${other} runs, but its client address ${address} is unreachable from ${node}: ${error}`,
     help: 'Check the firewall and the `clientListen` of that node, which `clustor nodes list` shows, and drain the node meanwhile.',
-    helpOf: ({ node, error }) => recordAdvice(node, error) + clientAddressHelp(node),
+    helpOf: ({ node, error, reachedBy }, facts) =>
+      recordAdvice(node, error) +
+      (reachedBy === undefined
+        ? clientAddressHelp(node)
+        : `That address answers ${reachedBy}, so check the network and firewall between ${facts.node} and ${node}.`),
   }),
   'replica-silent': row({
     meaning: 'A replica does not respond to its leader.',

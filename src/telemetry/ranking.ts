@@ -1,4 +1,5 @@
 /** Orders reasons so that a cause comes first, and folds its consequences into it. `clustor why`, `/v1/why` and the console all use this. */
+import { shellWord } from '../base/shell-word.js'
 import type { Reason, ReasonRank } from './explanations.js'
 import type { QueueHolderFacts } from './facts.js'
 import { reasonCodes, reasonTable } from './reasons.js'
@@ -163,6 +164,14 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
     cutOff(cause, other) ||
     isOneOf(other, leaderless) ||
     (other.toldBy === cause.subject && isOneOf(other, 'event-loop-lag', lagging, outcomes)),
+  'packets-lost': (cause, other) =>
+    other.code === cause.code
+      ? [other.subject, other.toldBy].includes(cause.subject)
+      : cutOff(cause, other) ||
+        isOneOf(other, 'leader-lost') ||
+        (other.code === 'node-unresponsive' && other.subject === cause.subject) ||
+        (other.toldBy === cause.subject &&
+          isOneOf(other, 'client-address-unreachable', lagging, outcomes)),
   'resource-exhausted': exhausted,
   'resource-low': repeats,
   'setting-differs': differs,
@@ -212,6 +221,10 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
     waitedForCall(cause.evidence?.['name'], cause, other),
   'crash-loop': (cause, other) => other.code === 'leader-lost' || slowsDown(cause, other),
   'leader-lost': (cause, other) => other.code === cause.code,
+  'leader-replaced': (cause, other) =>
+    other.code === cause.code &&
+    onSameNode(cause, other) &&
+    cause.evidence?.['name'] === other.evidence?.['name'],
   'client-address-unreachable': (cause, other) =>
     isOneOf(other, cause.code, 'no-answer') && blamedBy(other).includes(cause.subject),
   'majority-damaged': ({ subject }, other) =>
@@ -289,7 +302,7 @@ export function rankReasons(
   const problems: { cause: ReportedReason; consequences: ReportedReason[] }[] = []
   // Thousands of partitions may each have a reason, but few reasons have a rule.
   const causes: typeof problems = []
-  const all = distinct([...reasons, ...blockedNodes(reasons)])
+  const all = distinct([...withLossyNode(reasons), ...blockedNodes(reasons)])
   for (const reason of ordered(all.flatMap((each) => checked(each, running)))) {
     const found = causes.find(({ cause }) => explains[cause.code]?.(cause, reason))
     if (found === undefined) {
@@ -313,12 +326,36 @@ function blockedNodes(reasons: readonly ReportedReason[]): ReportedReason[] {
   })
 }
 
+/** Each node reports its own links. If those of several pairs of nodes have one node in common, that one is named first.
+ *  A node whose event loop is blocked falls silent too, and then the network is not to blame. */
+function withLossyNode(reasons: readonly ReportedReason[]): readonly ReportedReason[] {
+  const isLink = (reason: Reason): boolean => reason.code === 'packets-lost'
+  if (!reasons.some(isLink)) return reasons
+  const blocked = reasons
+    .filter((each) => isOneOf(each, 'event-loop-lag', 'slow-call'))
+    .flatMap(({ evidence, toldBy }) =>
+      Number(evidence?.['longestMs']) >= blockedMsMin ? toldBy : [],
+    )
+  const kept = reasons.filter((each) => !isLink(each) || !blocked.includes(each.subject))
+  const links = kept.filter(isLink)
+  const ends = [...new Set(links.flatMap(({ subject, toldBy }) => [subject, toldBy]))].sort()
+  const node = ends.find((end) => links.every((link) => [link.subject, link.toldBy].includes(end)))
+  const [first] = links
+  if (first === undefined || node === undefined || ends.length < 3) return kept
+  const others = ends.filter((end) => end !== node)
+  const isOfSize = links.some(({ evidence }) => evidence?.['dropsLarge'] === true)
+  const sentence = `The network of ${node} loses ${isOfSize ? 'large' : 'or delays'} packets on its links with ${listOf(others)}.`
+  const help = `Check the network of ${node} for errors (\`ip -s link\`) and for a path that drops large packets (\`tracepath\`). Meanwhile, \`clustor nodes drain ${shellWord(node)}\` moves its leaderships away. Afterwards, run \`clustor nodes resume ${shellWord(node)}\`.`
+  return [{ ...first, subject: node, sentence, help, evidence: { node, others } }, ...kept]
+}
+
 /** Draining helps only if the other nodes can take over, so it is advised for one node at most, and not while another is out. */
 function withoutMassDrain(problems: readonly Problem[]): Problem[] {
   const drains = ({ help }: Reason): boolean => help.includes('`clustor nodes drain ')
   const out = problems
     .flatMap(({ cause, consequences }) => [cause, ...consequences])
     .flatMap((each) => {
+      if (each.code === 'packets-lost') return drains(each) ? each.subject : []
       if (drains(each) && isOneOf(each, 'client-address-unreachable', 'no-answer'))
         return blamedBy(each)
       if (drains(each) || each.code === 'node-idle') return [each.toldBy]
@@ -353,7 +390,8 @@ export function effectsOf({ cause, consequences }: Problem): string[] {
     const [first, ...others] = news.filter((each) => each.code === code)
     return `${first?.sentence}${others.length === 0 ? '' : ` (and ${others.length} more like it)`}`
   })
-  const alike = consequences.filter(({ code }) => code === cause.code)
+  // The sentence about a lossy network has named the other ends.
+  const alike = consequences.filter(({ code }) => code === cause.code && code !== 'packets-lost')
   const nodes = new Set(
     alike.flatMap(({ toldBy }) => (toldBy === '' || toldBy === cause.toldBy ? [] : toldBy)),
   )

@@ -17,6 +17,7 @@ const recentMs: Readonly<Record<EventKind, number>> = {
   stall: 60_000,
   'slow-call': 60_000,
   election: 60_000,
+  replacement: 60_000,
   timer: 3_600_000,
 }
 /** Of each kind. */

@@ -42,6 +42,11 @@ export class SettingExchange {
     })
   }
 
+  /** What each connected node has sent last. */
+  get heard(): ReadonlyMap<string, ComparedSettings> {
+    return this.#heard
+  }
+
   /** Changed settings go to every node with the next `announce`. */
   update(settings: ComparedSettings): void {
     const own = readSettings(settings)

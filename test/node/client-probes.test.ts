@@ -10,6 +10,8 @@ async function blamedAfter(code: string): Promise<string[]> {
   const probes = new ClientProbes({
     node: 'n1',
     targets: () => [{ node: 'n2', address: '127.0.0.1:1' }],
+    peers: () => [],
+    channel: () => ({ send: () => true }),
     probe: () => Promise.resolve(error),
   })
   for (let round = 0; round < 4; round++) {

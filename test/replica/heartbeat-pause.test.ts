@@ -1,10 +1,7 @@
 import test from 'ava'
 
-import { asIndex } from '../../src/base/ids.js'
-import { HeartbeatPause } from '../../src/replica/loop/heartbeat-pause.js'
 import { cluster } from '../raft/support/cluster.js'
-
-const settings = { syncStallMs: 1_000, electionTimeoutMsMax: 100, electionPatienceMs: 0 }
+import { idle, replacementOf, syncStallMs } from './support-replacement.js'
 
 /** Whether a leader with a hung disk and unsaved peers pauses, if it reaches all voters and hears these. */
 function pauses(voterCount: number, heard: readonly number[], { commits = false } = {}): boolean {
@@ -19,14 +16,14 @@ function pauses(voterCount: number, heard: readonly number[], { commits = false 
     previouslyActive: heard.includes(peer.id),
   }))
   core.status = () => ({ ...status, progress })
-  const executor = { durableIndex: asIndex(0) }
-  const pause = new HeartbeatPause({ core, executor, settings, hasUnsavedPeers: () => true })
-  for (const nowMs of [0, 1, settings.syncStallMs + 1]) {
+  const executor = { durableIndex: status.commitIndex }
+  const pause = replacementOf({ core, executor, hasUnsavedPeers: () => true })
+  for (const nowMs of [0, 1, syncStallMs + 1]) {
     if (commits) voters.settle()
     leader.propose(40)
-    pause.tick(nowMs)
+    pause.check(nowMs, idle)
   }
-  return pause.isActive
+  return pause.isSilent
 }
 
 test('a leader pauses only if the others need a voter that it does not hear', (t) => {

@@ -2,12 +2,8 @@ import test from 'ava'
 
 import { asIndex } from '../../src/base/ids.js'
 import type { CoreStatus } from '../../src/raft/core-status.js'
-import { HungDisk } from '../../src/replica/loop/hung-disk.js'
-import type { ReadyExecutor } from '../../src/replica/loop/ready-executor.js'
 import { cluster } from '../raft/support/cluster.js'
-
-const syncStallMs = 1_000
-const settings = { syncStallMs, tickMs: 10 }
+import { idle, replacementOf, syncStallMs } from './support-replacement.js'
 
 /** A leader of three whose own writes never complete. */
 function hangLeader() {
@@ -15,9 +11,9 @@ function hangLeader() {
   const leader = three.replica(1)
   const { core } = leader
   leader.settle = () => leader.takeReadies()
-  const executor = { durableIndex: core.lastIndex } as ReadyExecutor
+  const executor = { durableIndex: core.lastIndex }
   const sender = { waitsForDisk: false, cannotRead: false }
-  const watch = new HungDisk({ core, fullDisk: { error: null }, executor, sender, settings })
+  const watch = replacementOf({ core, executor, sender })
   const append = (): void => {
     leader.propose(40)
     three.settle()
@@ -31,7 +27,7 @@ test('a leader whose disk hangs hands over, although the others commit its write
   for (const nowMs of [0, syncStallMs - 1, syncStallMs]) {
     t.false(handsOver())
     append()
-    watch.look(nowMs, false)
+    watch.check(nowMs, idle)
   }
 
   t.true(handsOver())
@@ -42,10 +38,10 @@ test('it stays while a large write advances, and hands over once that is stuck',
 
   for (let part = 0; part <= 5; part++) {
     append()
-    watch.look(part * syncStallMs, true)
+    watch.check(part * syncStallMs, { ...idle, isAppending: true })
   }
   t.false(handsOver())
-  watch.look(6 * syncStallMs, true)
+  watch.check(6 * syncStallMs, { ...idle, isAppending: true })
 
   t.true(handsOver())
 })
@@ -55,15 +51,15 @@ for (const commits of [false, true]) {
     const three = cluster(3).elect(1).tick(5)
     const leader = three.replica(1)
     const { core } = leader
-    const executor = { durableIndex: Infinity } as ReadyExecutor
+    const executor = { durableIndex: Infinity }
     const sender = { waitsForDisk: false, cannotRead: true }
-    const watch = new HungDisk({ core, fullDisk: { error: null }, executor, sender, settings })
+    const watch = replacementOf({ core, executor, sender })
 
     for (const nowMs of [0, 1, syncStallMs, syncStallMs + 1]) {
       t.is(core.status().role, 'leader')
       if (commits) three.settle()
       leader.propose(40)
-      watch.look(nowMs, false)
+      watch.check(nowMs, idle)
     }
 
     t.is(core.status().role, commits ? 'leader' : 'follower')
@@ -84,11 +80,14 @@ function staysWith(
     state: peer.id === 3 ? ('snapshot' as const) : peer.state,
   }))
   core.status = () => ({ ...status, progress, ...change(status) })
-  const executor = { durableIndex: core.lastIndex, isDiskFull } as ReadyExecutor
+  const executor = {
+    durableIndex: core.lastIndex,
+    lastingRefusal: isDiskFull ? { code: 'ERR_DISK_FULL' } : null,
+  }
   const sender = { waitsForDisk: false, cannotRead: false }
-  const watch = new HungDisk({ core, fullDisk: { error: null }, executor, sender, settings })
+  const watch = replacementOf({ core, executor, sender })
   leader.propose(40)
-  for (const nowMs of [0, 1, syncStallMs + 1]) watch.look(nowMs, false)
+  for (const nowMs of [0, 1, syncStallMs + 1]) watch.check(nowMs, idle)
   return core.leadingTerm !== null
 }
 

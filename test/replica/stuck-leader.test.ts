@@ -1,8 +1,9 @@
 import test from 'ava'
 
 import { asIndex, asTerm } from '../../src/base/ids.js'
+import type { Core } from '../../src/raft/core.js'
 import type { Message } from '../../src/raft/messages.js'
-import { StuckLeader } from '../../src/replica/loop/stuck-leader.js'
+import { idle, replacementOf } from './support-replacement.js'
 
 const syncStallMs = 5_000
 const settings = { syncStallMs, tickMs: 10, electionTimeoutMsMax: 300, electionPatienceMs: 800 }
@@ -13,12 +14,20 @@ const grant = (term: number) => ({ kind: 'pre-vote-response', term, rejected: fa
 function stuck() {
   const core = {
     commitIndex: asIndex(3),
+    lastIndex: asIndex(9),
+    leadingTerm: null,
+    status: () => ({ transferee: 0 }),
     pollCount: 0,
     pollVoters: (): number => (core.pollCount += 1),
     forgetLeader: () => undefined,
   }
-  const watch = new StuckLeader({ core, settings, executor: { durableIndex: asIndex(9) } })
-  for (const nowMs of [0, 0, syncStallMs - 1, syncStallMs]) watch.look(nowMs, asTerm(2))
+  const watch = replacementOf({
+    core: core as unknown as Core,
+    settings,
+    executor: { durableIndex: asIndex(9) },
+  })
+  for (const nowMs of [0, 0, syncStallMs - 1, syncStallMs])
+    watch.check(nowMs, { ...idle, followedTerm: asTerm(2) })
   return { core, watch }
 }
 
@@ -39,7 +48,7 @@ test('it hears the leader again after enough ticks, however long they take', (t)
 
   for (let count = 1; count <= 40; count++) {
     t.false(watch.admits(heartbeat(2)))
-    watch.look(count * 60_000, null)
+    watch.check(count * 60_000, { ...idle, followedTerm: null })
   }
 
   t.true(watch.admits(heartbeat(2)))
@@ -57,7 +66,8 @@ test('a grant does not count after a commit', (t) => {
 test('a new leader is not blamed for the wait before its term', (t) => {
   const { core, watch } = stuck()
 
-  for (const nowMs of [2 * syncStallMs, 2 * syncStallMs + 500]) watch.look(nowMs, asTerm(3))
+  for (const nowMs of [2 * syncStallMs, 2 * syncStallMs + 500])
+    watch.check(nowMs, { ...idle, followedTerm: asTerm(3) })
   watch.admits(grant(4))
 
   t.is(core.pollCount, 1)

@@ -61,6 +61,14 @@ export const eventCases = {
     happened({ kind: 'election', partition: 'orders', count: 3 }),
     'orders lost its leader and elected n1 3 times within a minute.',
   ],
+  'leader-replaced': [
+    happened({ kind: 'replacement', partition: 'orders', name: 'uncallable' }),
+    'The leader of orders was replaced, because no client could connect to n1.',
+  ],
+  'packets-lost': [
+    { lossyLinks: [{ peer: 'n2', count: 4 }] },
+    'Packets from n2 to n1 are being lost or delayed: the connection stalled 4 times within 30 s.',
+  ],
   'timer-failed': [
     happened({ kind: 'timer', partition: 'orders', name: 'bill', error: 'no card' }),
     'A timer of partition orders failed in the command bill, and will not fire again: no card.',

@@ -137,6 +137,13 @@ export const raftRows = {
     3_600_000,
     'A leader whose event loop was blocked for this long steps down when it resumes.',
   ),
+  diskLagMsMax: milliseconds(
+    'raft',
+    0,
+    0,
+    3_600_000,
+    'The leader of a database hands over if its disk keeps storing entries this much later than a majority of the other voters; 0 disables this.',
+  ),
   promotionLagEntriesMax: count(
     'raft',
     0,

@@ -56,6 +56,7 @@ import { ReplacedReplicas } from './replaced-replicas.js'
 import type { WriteTelemetry } from './write-telemetry.js'
 import { ClientProbes } from './client-probes.js'
 import type { ClientProbePorts } from './client-probes.js'
+import { LinkWatch, linkTickMs } from './link-watch.js'
 import { ReplicaLags } from './replica-lags.js'
 
 /** What the node shows of itself. */
@@ -121,12 +122,13 @@ export class Administration {
   readonly operations = new RunningWork()
   readonly pages = new ConsolePages()
   readonly watch: ClusterWatch
+  readonly probes: ClientProbes
   readonly #view: NodeView
   readonly #self: SelfWatch
   readonly #busiest: BusiestPartitions
   readonly #eventLoop = new EventLoopLag()
   readonly #lags = new ReplicaLags()
-  readonly #probes: ClientProbes
+  readonly #links: LinkWatch
   readonly #disk: DiskSpace
   readonly #syncs = new RecentSyncs(() => this.#view.syncTimes())
   readonly #unsafeMounts: Facts['unsafeMounts']
@@ -147,11 +149,14 @@ export class Administration {
     this.#unsafeMounts = findUnsafeMounts(view.directories)
     this.#busiest = new BusiestPartitions(options.metricsPartitionsMax)
     this.#self = this.#openSelfWatch()
-    this.#probes = new ClientProbes({
+    this.probes = new ClientProbes({
       node,
       probe: view.probe,
       targets: () => clientAddresses(view),
+      peers: () => (view.mayUse('release-0-8') ? view.members.peers.map((peer) => peer.node) : []),
+      channel: (name, listener) => view.channel(name, listener),
     })
+    this.#links = new LinkWatch(view)
     this.watch = new ClusterWatch({
       incidents: () => this.incidents,
       cluster: view.cluster,
@@ -203,7 +208,8 @@ export class Administration {
     this.#credentials = credentials
     this.#syncs.start()
     await this.#self.start()
-    this.#view.tasks.every('probe its peers', probeMs, () => this.#probes.probeDue())
+    this.#view.tasks.every('probe its peers', probeMs, () => this.probes.probeDue())
+    this.#view.tasks.every('time its links', linkTickMs, () => this.#links.tick())
     if (admin === undefined && registry === undefined) return
     this.#eventLoop.start()
     this.#registry = registry ?? (await createRegistry())
@@ -356,7 +362,8 @@ export class Administration {
       refusedWrites: this.#view.writes.refusedWrites(slowWritesMs),
       controlAgeMs: this.#controlAgeMs(),
       riskyOptions: riskyOptions.filter((name) => this.#view.options[name]),
-      unreachableClients: this.#probes.facts(),
+      unreachableClients: this.probes.facts(),
+      lossyLinks: [...this.probes.lossyLinks(), ...this.#links.facts()],
       disk: this.#disk.space,
       ...this.#self.facts(status.partitions, this.#disk.space),
       certificateMs: this.#certificateMs(),

@@ -5,6 +5,7 @@ import type { ReplicaObserver, TimedBatch } from '../../replica/proposals/propos
 import { Histogram, latencyBoundsMs } from '../../telemetry/histogram.js'
 import type { Throttle } from '../../flow/throttle.js'
 import type { QueueHolderFacts, RefusedWriteFacts, SlowWriteFacts } from '../../telemetry/facts.js'
+import { replacementSentence } from '../../telemetry/event-reasons.js'
 import { FailedWrites } from '../../telemetry/failed-writes.js'
 import type { Logger } from '../../telemetry/logger.js'
 import { RecentWrites } from '../../telemetry/recent-writes.js'
@@ -84,6 +85,14 @@ export class WriteTelemetry {
       elected: ({ isFailover }) => {
         if (isFailover) this.#options.recentEvents?.add({ kind: 'election', partition })
         this.#elections += 1
+      },
+      replaced: (cause) => {
+        const { node, logger, recentEvents } = this.#options
+        recentEvents?.add({ kind: 'replacement', partition, name: cause })
+        logger?.warn(
+          { partition, cause },
+          `${replacementSentence({ partition, name: cause }, node)}.`,
+        )
       },
     }
   }

@@ -94,6 +94,7 @@ export function createReplica<Machine extends StateMachine>(
       isTenant && config.options.sleepAfterMs > 0 ? stored.log.recovered.incarnation : undefined,
     beforeCut: () => register.save(),
     hasUnsavedPeers: () => !register.isSaved,
+    clientAccess: host.ports.clientAccess,
     disk: host.disk,
     membershipRestored,
     pullSnapshot: (peer, contentHash) =>

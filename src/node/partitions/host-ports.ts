@@ -4,6 +4,7 @@ import type { ClustorError } from '../../base/errors.js'
 import type { Client } from '../../client/client.js'
 import type { Gate } from '../../control-plane/gates.js'
 import type { MembershipChange, MembershipConfiguration } from '../../raft/membership.js'
+import type { ClientAccess } from '../../replica/loop/leader-replacement.js'
 import type { ReplicaObserver } from '../../replica/proposals/proposal-times.js'
 import type { ReadGate } from '../../replica/reads/read-gate.js'
 import type { Partition, Replica } from '../../replica/replica.js'
@@ -51,6 +52,7 @@ export interface PartitionHostPorts extends Omit<
   readonly peersWithout: (gate: Gate) => readonly string[]
   /** The client that carries this node's own requests to leaders. */
   readonly forwarder: { readonly client: Client }
+  readonly clientAccess: ClientAccess
   readonly readGateOf: (partition: string) => ReadGate | undefined
   readonly observerOf: (partition: string) => ReplicaObserver
   /** The replica's status, with what only the node knows. */

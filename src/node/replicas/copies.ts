@@ -101,7 +101,10 @@ export async function replaceLog(
   const hasFiles = (await files.list(directory)).some(
     (name) => name !== replacedFileName && name !== 'machine',
   )
-  await writeReplacedFile(files, directory, { ...release, moving: hasFiles ? newAsideName() : null })
+  await writeReplacedFile(files, directory, {
+    ...release,
+    moving: hasFiles ? newAsideName() : null,
+  })
   await readReplacedLog(dataDir, partition, files)
 }
 

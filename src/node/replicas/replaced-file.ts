@@ -43,7 +43,10 @@ export async function readReplacedFile(
     throw new ClustorError('ERR_FORMAT_NEWER', message, { fields: { path } })
   }
   const { votesFrom, termMin = 0, moving = null } = found
-  if ((moving === null || isAsideName(moving)) && [votesFrom, termMin].every(Number.isSafeInteger)) {
+  if (
+    (moving === null || isAsideName(moving)) &&
+    [votesFrom, termMin].every(Number.isSafeInteger)
+  ) {
     return { votesFrom: asIndex(votesFrom ?? 0), ...(termMin > 0 && { termMin }), moving }
   }
   throw new ClustorError('ERR_LOG_CORRUPT', `${path} is malformed`, { fields: { path } })

@@ -138,7 +138,10 @@ export class ReplicaOpener {
       attempt.onPeersAnswered()
       await noteOrigin(config.dataDir, name, { clusterId: members.clusterId, created })
       const storesTerm = term > 0 && members.belonging?.gates.includes('release-0-8') === true
-      await replaceLog(config.dataDir, name, { votesFrom: index, ...(storesTerm && { termMin: term }) })
+      await replaceLog(config.dataDir, name, {
+        votesFrom: index,
+        ...(storesTerm && { termMin: term }),
+      })
       await logs.noteReleased(name, created, epoch)
       repair.noteReleased()
       this.#incarnation = incarnationMin && Math.max(incarnationMin, Date.now())

@@ -55,14 +55,14 @@ export class Forwarder {
   }
 
   /** @returns why a client address does not accept this node; null if it does. */
-  probe(address: string): Promise<ClustorError | null> {
+  probe(address: string, paddingBytes: number): Promise<ClustorError | null> {
     const { config, credentials, signal } = this.#ports
     const settings = {
       cluster: config.cluster,
       connectTimeoutMs: config.options.connectTimeoutMs,
       secure: credentials && (() => credentials.dialOptions()),
     }
-    return probeAddress(address, settings, signal)
+    return probeAddress(address, { ...settings, paddingBytes }, signal)
   }
 
   async close(): Promise<void> {

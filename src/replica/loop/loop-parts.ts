@@ -16,6 +16,7 @@ import type { NodePulse } from '../../transport/peer/transport.js'
 import type { PeerMessage } from '../../transport/wire/message-codec.js'
 import type { ReplicaLog } from '../../wal/replica-log.js'
 import type { PumpPorts } from './apply-pump.js'
+import type { ClientAccess } from './leader-replacement.js'
 import type { SenderPorts } from './message-sender.js'
 import type { ReplicaObserver } from '../proposals/proposal-times.js'
 import type { ExecutorPorts } from './ready-executor.js'
@@ -40,6 +41,7 @@ export interface LoopParts {
   readonly termMin?: number | undefined
   /** See ReplicaOptions. */
   readonly hasUnsavedPeers?: () => boolean
+  readonly clientAccess?: ClientAccess
   readonly applier: Applier
   /** The snapshot at which the applier begins; null for a log that is replayed from its first entry. */
   readonly restored: RestoredSnapshot | null

@@ -24,9 +24,7 @@ import { FrameSource } from './frame-source.js'
 import { FrameStage } from './frame-stage.js'
 import { createCore } from './loop-parts.js'
 import type { Input, LoopParts, LoopPorts } from './loop-parts.js'
-import { FullDisk } from './full-disk.js'
-import { HeartbeatPause } from './heartbeat-pause.js'
-import { HungDisk } from './hung-disk.js'
+import { LeaderReplacement } from './leader-replacement.js'
 import { LeaderWatch } from './leader-watch.js'
 import { LearnerPromotion } from '../proposals/learner-promotion.js'
 import { MessageSender } from './message-sender.js'
@@ -39,12 +37,11 @@ import type { QueueWaits } from '../proposals/queue-waits.js'
 import { ReadRounds } from './read-rounds.js'
 import { ReadQueue } from '../reads/reads.js'
 import { ReadyExecutor } from './ready-executor.js'
-import { proposalLimits, stallTicks } from '../settings.js'
+import { diskRetryTicks, graceMsDefault, proposalLimits, stallTicks } from '../settings.js'
 import { stepSnapshot } from '../snapshots/step-snapshot.js'
 import { asClustorError, asStopError, copyWith } from '../stop-errors.js'
 import { LoopClock } from './loop-clock.js'
 import type { Tick } from './loop-clock.js'
-import { StuckLeader } from './stuck-leader.js'
 import { Leaderless } from '../ticks.js'
 import { TransferGrace } from './transfer-grace.js'
 import { Transfers } from './transfers.js'
@@ -59,6 +56,7 @@ export class ReplicaLoop {
   readonly reads: ReadQueue
   readonly source: FrameSource
   readonly grace = new TransferGrace()
+  readonly replacement: LeaderReplacement
   readonly #parts: LoopParts
   readonly #core: Core
   readonly #stage: FrameStage
@@ -71,10 +69,7 @@ export class ReplicaLoop {
   #staysUntilMs = 0
   #excusedUntilMs = 0
   readonly #times: ProposalTimes
-  readonly #fullDisk: FullDisk
-  readonly #hungDisk: HungDisk
-  readonly #heartbeatPause: HeartbeatPause
-  readonly #stuckLeader: StuckLeader
+  #refusedTicks = 0
   readonly #readRounds: ReadRounds
   readonly #leaderWatch: LeaderWatch
   #inputs: Input[] = []
@@ -137,11 +132,7 @@ export class ReplicaLoop {
       pollTicks: this.clock.alertTicks,
       electionTicksMin: tickCounts(settings).electionTicksMin,
     })
-    const disk = { core: this.#core, executor: this.#executor, settings }
-    this.#fullDisk = new FullDisk({ ...disk, proposals: this.proposals })
-    this.#hungDisk = new HungDisk({ ...disk, fullDisk: this.#fullDisk, sender: this.#sender })
-    this.#heartbeatPause = new HeartbeatPause({ ...disk, hasUnsavedPeers: parts.hasUnsavedPeers })
-    this.#stuckLeader = new StuckLeader(disk)
+    this.replacement = this.#createReplacement()
     this.#readRounds = new ReadRounds({
       core: this.#core,
       reads: this.reads,
@@ -159,7 +150,7 @@ export class ReplicaLoop {
   /** Why the disk takes nothing although the loop runs: it is full. */
   get diskError(): ClustorError | null {
     return (
-      this.#fullDisk.error ?? (this.applyError?.code === 'ERR_DISK_FULL' ? this.applyError : null)
+      this.#executor.refusal ?? (this.applyError?.code === 'ERR_DISK_FULL' ? this.applyError : null)
     )
   }
 
@@ -308,6 +299,26 @@ export class ReplicaLoop {
     this.#parts.changed()
   }
 
+  #createReplacement(): LeaderReplacement {
+    const { settings, machine, ticks, hasUnsavedPeers, clientAccess } = this.#parts
+    // Only a machine with files of its own waits for the local log: see `createCore`.
+    const diskLagMsMax = machine.durableIndex === undefined ? 0 : settings.diskLagMsMax
+    const { syncStallMs, electionTimeoutMsMax, electionPatienceMs, tickMs } = settings
+    const ignore = (): void => undefined
+    return new LeaderReplacement({
+      core: this.#core,
+      executor: this.#executor,
+      sender: this.#sender,
+      settings: { syncStallMs, electionTimeoutMsMax, electionPatienceMs, tickMs, diskLagMsMax },
+      hasUnsavedPeers,
+      clientAccess,
+      planTransfer: (to) => {
+        const limits = { graceMs: graceMsDefault, deadlineMs: ticks.nowMs() + 2 * graceMsDefault }
+        this.#requestTransfer({ to, ...limits, resolve: ignore, reject: ignore })
+      },
+    })
+  }
+
   #schedule(): void {
     if (this.#scheduled || this.#stopError !== null) return
     this.#scheduled = true
@@ -353,6 +364,8 @@ export class ReplicaLoop {
     // A probe carries the time, by which its round trip is measured.
     this.#core.passSilently(this.clock.takeSkipped())
     this.#core.probeUnreachable()
+    if (this.#role === 'leader' && this.replacement.isUncallable)
+      this.#checkLeader(this.#parts.ticks.nowMs())
     if (this.#core.hasReady()) this.#schedule()
   }
 
@@ -395,7 +408,7 @@ export class ReplicaLoop {
         return
       case 'unreachable':
         this.#core.reportUnreachable(input.replica)
-        this.#heartbeatPause.noteLost(input.replica)
+        this.replacement.noteLost(input.replica)
         return
       case 'expect-stall':
         this.#core.expectStall(...stallTicks(input.durationMs, this.#parts.settings))
@@ -418,7 +431,7 @@ export class ReplicaLoop {
   }
 
   #step({ message, frames }: PeerMessage): void {
-    if (!this.#stuckLeader.admits(message)) return
+    if (!this.replacement.admits(message)) return
     if (message.kind === 'install-snapshot' && this.#core.needsSnapshot(message.snapshot)) {
       this.#parts.transfers()?.offered(message)
       return
@@ -440,19 +453,35 @@ export class ReplicaLoop {
     const tick = this.clock.begin()
     const { nowMs, skippedCount, isForDeadlines } = tick
     this.#core.skipTicks(skippedCount)
-    this.#heartbeatPause.tick(nowMs)
+    // Nobody answers a silent leader, which is no reason to step down.
+    if (this.replacement.isSilent) this.#core.rearmElectionTimer()
     this.#tickCore(tick)
     this.#campaignIfAlone()
     this.#sender.sendDeferred()
     this.source.release(this.#core)
-    this.#fullDisk.tick()
+    if (this.#executor.isDiskFull && ++this.#refusedTicks % diskRetryTicks === 0)
+      this.#retryWrites()
     if (!isForDeadlines) return
     this.proposals.expire(nowMs)
     this.reads.expire(nowMs)
     this.#transfers.expire(nowMs)
     this.#promotion.look(nowMs)
-    this.#hungDisk.look(nowMs, this.#intake.isAppending)
-    this.#stuckLeader.look(nowMs, this.#role === 'follower' && this.hasLeader ? this.#term : null)
+    this.#checkLeader(nowMs)
+  }
+
+  #retryWrites(): void {
+    const { refusal } = this.#executor
+    // Those that a quorum of others made durable have been answered by then.
+    if (refusal !== null) this.proposals.failInFlight(() => copyWith(refusal, 'unknown'))
+    this.#executor.retry()
+  }
+
+  #checkLeader(nowMs: number): void {
+    this.replacement.check(nowMs, {
+      followedTerm: this.#role === 'follower' && this.hasLeader ? this.#term : null,
+      isAppending: this.#intake.isAppending,
+      isTransferring: this.isTransferring,
+    })
   }
 
   /** A large write is lost with its leader, and its repetition would stall the next one just as long. So a leader that is appending one
@@ -550,6 +579,8 @@ export class ReplicaLoop {
     }
     const isFailover = this.#failovers.note({ role, leader }, this.#parts.settings)
     if (!wasLeader && role === 'leader') this.#parts.observer.elected({ isFailover })
+    const cause = leader === noReplica ? null : this.replacement.noteLeader(this.#term)
+    if (cause !== null) this.#parts.observer.replaced?.(cause)
     this.#parts.changed()
   }
 
@@ -567,7 +598,7 @@ export class ReplicaLoop {
         if (this.#stopError === null) this.#sender.send(message)
       },
       transmit: (message) => {
-        if (this.#heartbeatPause.isActive) return
+        if (this.replacement.isSilent) return
         if (message.message.kind === 'install-snapshot') {
           this.#parts.transfers()?.offering(message.message.to)
         }
@@ -585,14 +616,11 @@ export class ReplicaLoop {
         this.input({ kind: 'unreachable', replica })
       },
       leadingTerm: () => (this.#role === 'leader' && this.#stopError === null ? this.#term : null),
-      diskFull: (error) => {
-        this.#fullDisk.refused(error)
+      diskFull: () => {
+        this.#refusedTicks = 0
         this.#schedule()
       },
-      diskResumed: () => {
-        this.#fullDisk.resumed()
-        this.#schedule()
-      },
+      diskResumed: () => this.#schedule(),
       applied: () => {
         const { appliedIndex, seenIndex } = this.#parts.applier
         this.#times.applied(appliedIndex)

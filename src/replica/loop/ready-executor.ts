@@ -67,7 +67,8 @@ export class ReadyExecutor {
   #durableIndex: LogIndex
   /** A hard state that differs from the written one in the commit index only. */
   #commitOnly: HardState | undefined
-  #full = false
+  #refusal: ClustorError | null = null
+  #isRetried = false
 
   constructor(replica: ReplicaId, log: ReplicaLog, ports: ExecutorPorts) {
     this.#replica = replica
@@ -80,7 +81,17 @@ export class ReadyExecutor {
 
   /** Whether the disk refused writes and they wait for `retry`. */
   get isDiskFull(): boolean {
-    return this.#full
+    return this.#refusal !== null
+  }
+
+  /** Why it refused them; null while it takes writes. */
+  get refusal(): ClustorError | null {
+    return this.#refusal
+  }
+
+  /** The same from the first `retry` on. */
+  get lastingRefusal(): ClustorError | null {
+    return this.#isRetried ? this.#refusal : null
   }
 
   /** The last entry that is on stable storage here, as far as the log has said. */
@@ -116,14 +127,16 @@ export class ReadyExecutor {
 
   /** Hands the writes that a full disk refused to the log again, in order. */
   retry(): void {
-    if (!this.#full || this.#pending.some((write) => write.submitted)) return
+    if (!this.isDiskFull) return
+    this.#isRetried = true
+    if (this.#pending.some((write) => write.submitted)) return
     for (const write of this.#pending) this.#submit(write)
   }
 
   /** Frames that a full disk refused: the log does not have them, appliers and followers may still want them. What a later
    *  refused write replaces is not given out. */
   refusedFrames(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): FrameBatch | null {
-    if (!this.#full) return null
+    if (!this.isDiskFull) return null
     let end: number = lastIndex
     for (const { write } of this.#pending.toReversed()) {
       const { frames, truncateFrom } = write
@@ -187,7 +200,7 @@ export class ReadyExecutor {
     }
     this.#pending.push(pending)
     if (write.frames !== undefined) hold(write.frames.bytes)
-    if (!this.#full) this.#submit(pending)
+    if (!this.isDiskFull) this.#submit(pending)
   }
 
   #changesVote(next: HardState): boolean {
@@ -253,8 +266,9 @@ export class ReadyExecutor {
       const diskMs = this.#ports.nowMs() - done.submittedMs
       for (const message of done.messages) this.#emit(withDiskTime(message, diskMs))
     }
-    if (this.#full && this.#pending.length === 0) {
-      this.#full = false
+    if (this.isDiskFull && this.#pending.length === 0) {
+      this.#refusal = null
+      this.#isRetried = false
       this.#ports.diskResumed()
     }
   }
@@ -270,9 +284,9 @@ export class ReadyExecutor {
 
   // The log failed this write and all behind it: they stay here, with what waits for them, and nothing is told.
   #refuse(error: ClustorError): void {
-    const first = !this.#full
-    this.#full = true
-    if (first) this.#ports.diskFull(error)
+    if (this.isDiskFull) return
+    this.#refusal = error
+    this.#ports.diskFull(error)
   }
 }
 

@@ -3,6 +3,7 @@ import type { LogIndex, ReplicaId } from '../../base/ids.js'
 import { asIndex, noReplica } from '../../base/ids.js'
 import type { ClustorError } from '../../base/errors.js'
 import type { AppendEntriesResponse, Message } from '../../raft/messages.js'
+import type { ReplacementCause } from '../status/partition-status.js'
 import type { TickDriver } from '../ticks.js'
 
 /** How long each stage of proposals took that became one batch, in the order of the stages. */
@@ -37,6 +38,8 @@ export interface ReplicaObserver {
   refused(error: ClustorError): void
   /** This replica won an election. A failover is one that replaces a leader which did not hand over. */
   elected(election: { readonly isFailover: boolean }): void
+  /** A new leader is known, after this replica has given up its leadership or its leader. */
+  replaced?(cause: ReplacementCause): void
 }
 
 /** For a replica that nobody watches. */

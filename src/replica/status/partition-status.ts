@@ -37,6 +37,24 @@ export interface PeerProgress extends Omit<
   readonly roundTripMs: number | null
 }
 
+/** Why a leader that still ran was replaced (docs/explanation/liveness.md). */
+export type ReplacementCause =
+  | 'disk-full'
+  | 'no-descriptors'
+  | 'disk-hung'
+  | 'log-unreadable'
+  | 'no-commits'
+  | 'uncallable'
+  | 'disk-slow'
+
+/** A leadership that was ended because it did not serve. */
+export interface ReplacedLeader {
+  /** The term of that leadership. */
+  readonly term: Term
+  /** Why it was ended. */
+  readonly cause: ReplacementCause
+}
+
 /** One replica of a partition, for people and metrics. Every call makes a new one. */
 export interface PartitionStatus {
   /** The partition's name, which is the same on every node. */
@@ -87,6 +105,8 @@ export interface PartitionStatus {
   readonly configuration: MembershipConfiguration
   /** The target of the leadership transfer in progress, or null. */
   readonly transferTarget: ReplicaId | null
+  /** The last leadership that this replica has ended since it opened: its own, or with `no-commits` that of its leader. */
+  readonly replacedLeader?: ReplacedLeader
   /** Whether it withholds its vote, because its log was lost and is not back yet. */
   readonly abstains: boolean
   /** Whether the partition is idle and silent, until something happens (option quiesceMs). */
@@ -145,6 +165,7 @@ export interface StatusParts {
   readonly sessions: number
   readonly fence: Fence
   readonly stalls: number
+  readonly replacedLeader?: ReplacedLeader | null
   readonly stopError: ClustorError | null
   readonly diskError: ClustorError | null
   readonly nameOf: (replica: ReplicaId) => string | null
@@ -184,6 +205,7 @@ export function buildStatus(parts: StatusParts): PartitionStatus {
     highRoundTripCount: core.highRoundTripCount,
     widenedTimeoutCount: core.widenedTimeoutCount,
     transferTarget: core.transferee === noReplica ? null : core.transferee,
+    ...(parts.replacedLeader && { replacedLeader: parts.replacedLeader }),
     peers: stopError === null ? core.progress.map((peer) => peerProgress(peer, parts)) : [],
     leaderlessMs: parts.leaderlessMs,
     pending: parts.pending,

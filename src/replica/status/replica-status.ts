@@ -41,6 +41,7 @@ export function statusOf<Machine extends StateMachine>({
     sessions: applier.sessions.count,
     fence: applier.fence,
     stalls: loop.clock.stallCount,
+    replacedLeader: loop.replacement.last,
     stopError,
     diskError: diskError ?? snapshots?.shortage ?? null,
     nameOf: (replica) => addressOf(replica)?.node ?? null,

@@ -71,6 +71,7 @@ export class Peer {
     corruptMessages: 0,
     connects: 0,
   }
+  #silentCount = 0
   #receivedBytesBefore = 0
   /** `receivedBytes` at the last `ping`. */
   #pingedAtBytes = -1
@@ -176,8 +177,12 @@ export class Peer {
 
   /** To be called four times in peerSilenceMsMax. */
   checkSilence(): void {
-    this.#outgoing?.socket.checkSilence()
-    this.#incoming?.socket.checkSilence()
+    for (const connection of [this.#outgoing, this.#incoming]) {
+      connection?.socket.checkSilence((error) => {
+        this.#silentCount += 1
+        connection.socket.close(error)
+      })
+    }
   }
 
   close(): void {
@@ -202,6 +207,7 @@ export class Peer {
       queuedBytes: this.#active?.socket.writer.queuedBytes ?? 0,
       receivedBytes: this.receivedBytes,
       ...this.#counts,
+      ...(this.#silentCount > 0 && { silentCount: this.#silentCount }),
       lastError: this.#lastError,
     }
   }

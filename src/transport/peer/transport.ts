@@ -106,6 +106,8 @@ export interface PeerStatus {
   readonly corruptMessages: number
   /** How often a connection to the peer was established. */
   readonly connects: number
+  /** How often a connection was given up because the peer had fallen silent; absent before the first time. */
+  readonly silentCount?: number
   /** Why the last connection or attempt ended; null when none has. */
   readonly lastError: ClustorError | null
 }

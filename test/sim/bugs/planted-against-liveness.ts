@@ -28,8 +28,8 @@ export const livenessBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a leader whose disk hangs keeps leading',
-    file: 'replica/loop/hung-disk.js',
-    text: 'this.#waitsSinceMs < settings.syncStallMs',
-    replacement: 'this.#waitsSinceMs < Infinity',
+    file: 'replica/loop/replacement-decision.js',
+    text: 'storeWaitMs >= syncStallMs',
+    replacement: 'false',
   },
 ]
