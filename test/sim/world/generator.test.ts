@@ -51,8 +51,9 @@ test('a pair is listed until it is reached in its order, and an impossible one n
 test('a known fault excuses only its own problem, and only after its cause', (t) => {
   const problem = 'no progress within 9000 ms: tally: no answer; its leader n1 has no descriptors'
   const events = ['no descriptors: n1']
+  const faults = { leak: { problem: /has no descriptors$/, after: /^no descriptors:/ } }
 
-  t.is(knownFaultOf(problem, events), 'a leader without descriptors keeps leading')
-  t.is(knownFaultOf(problem, ['hung disk: n1']), undefined)
-  t.is(knownFaultOf(problem.replace('has no descriptors', 'runs'), events), undefined)
+  t.is(knownFaultOf(problem, events, faults), 'leak')
+  t.is(knownFaultOf(problem, ['hung disk: n1'], faults), undefined)
+  t.is(knownFaultOf(problem.replace('has no descriptors', 'runs'), events, faults), undefined)
 })

@@ -8,23 +8,17 @@ interface KnownFault {
   readonly after: RegExp
 }
 
-const knownFaults = {
-  // It hands over only after the others have committed without it. A follower that needs a snapshot cannot get one from it.
-  'a leader without descriptors keeps leading': {
-    problem: /^no progress within .*; its leader \w+ has no descriptors$/,
-    after: /^no descriptors:/,
-  },
-} satisfies Record<string, KnownFault>
+const knownFaults: Readonly<Record<string, KnownFault>> = {}
 
-export type KnownFaultName = keyof typeof knownFaults
+export type KnownFaultName = string
 
 /** @returns the first known fault that explains a problem after these events. */
 export function knownFaultOf(
   problem: string,
   events: readonly string[],
+  faults = knownFaults,
 ): KnownFaultName | undefined {
-  return (Object.keys(knownFaults) as KnownFaultName[]).find((name) => {
-    const known: KnownFault = knownFaults[name]
-    return known.problem.test(problem) && events.some((event) => known.after.test(event))
-  })
+  return Object.entries(faults).find(
+    ([, known]) => known.problem.test(problem) && events.some((event) => known.after.test(event)),
+  )?.[0]
 }

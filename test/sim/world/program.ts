@@ -176,6 +176,12 @@ export class Program {
     return (await process.call(replicate)) !== null
   }
 
+  /** Runs code in the process of a node. @returns false if that process has no node, or ends first. */
+  async useNode(name: string, use: (node: Node) => Promise<void>): Promise<boolean> {
+    const [process, node] = [...this.#opened].find(([each]) => each.machine.name === name) ?? []
+    return !!process && !!node && (await process.call(() => use(node))) !== null
+  }
+
   isAnswering(name: string): boolean {
     return this.#replicaOn(name)?.machine.checks.isDisputed === false
   }
@@ -225,6 +231,7 @@ export class Program {
         ...(this.#hasTenants && { [tenantMachine]: tenantAfter(this.tenantDeployCount) }),
       },
       ...(this.gates.length > 0 && { gates: [...this.gates] }),
+      diskLagMsMax: 200,
       databaseFormat: this.#formatFor(process.machine.name),
       ...(this.controlPlane === 'adopting' && { adopt: true }),
     })

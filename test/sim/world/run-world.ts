@@ -55,7 +55,7 @@ export interface WorldResult {
   readonly seed: number
   readonly failures: readonly Failure[]
   /** The first problem that each known fault has caused. */
-  readonly knownFailures: Partial<Record<KnownFaultName, Failure>>
+  readonly knownFailures: Record<KnownFaultName, Failure>
   readonly events: readonly string[]
   readonly settings: readonly Setting[]
   /** The steps that were applicable and have ended, in their order. */

@@ -13,6 +13,8 @@ import type { Link } from './storm.js'
 export interface Victim {
   readonly machine: Machine
   readonly others: readonly Machine[]
+  readonly clientPort: number
+  readonly backupDir: string
   readonly random: Random
   readonly drawErrno: () => Errno
 }
@@ -20,11 +22,14 @@ export interface Victim {
 /** Ends a fault. */
 export type Heal = () => void
 
+/** The machines whose fault comes and goes. */
+export const flapping = new WeakSet<Machine>()
+
 export const lastingFaults = {
   'no space': ({ machine, random }) => takeSpace(machine, random),
   'failing disk': ({ machine, random, drawErrno }) => failDisks(machine, random, drawErrno()),
   'flapping disk': ({ machine, random, drawErrno }) =>
-    flap(random, (own) => failDisks(machine, own, drawErrno())),
+    flap(machine, random, (own) => failDisks(machine, own, drawErrno())),
   'hung disk': ({ machine, random }) => {
     const ends = drawDisks(machine, random).map((disk) => disk.hang())
     return () => {
@@ -35,16 +40,38 @@ export const lastingFaults = {
     machine.hasDescriptors = false
     return () => (machine.hasDescriptors = true)
   },
+  'no descriptors or sockets': ({ machine }) => {
+    machine.hasDescriptors = machine.hasSockets = false
+    return () => (machine.hasDescriptors = machine.hasSockets = true)
+  },
+  'slow disk': ({ machine, random }) => {
+    machine.disk.extraSyncMs = anyOf(random, [1_000, 4_000])
+    return () => (machine.disk.extraSyncMs = 0)
+  },
+  'hung backup': ({ machine, backupDir }) => {
+    const waiting: (() => void)[] = []
+    machine.hungDirectory = { prefix: backupDir, waiting }
+    return () => {
+      machine.hungDirectory = null
+      for (const resume of waiting) resume()
+    }
+  },
+  'unreachable client port': ({ machine, clientPort }) => {
+    const { network } = machine.world
+    network.filteredPorts.add(clientPort)
+    network.resetConnections(machine)
+    return () => network.filteredPorts.delete(clientPort)
+  },
   paused: ({ machine }) => pause(machine),
-  'pausing again and again': ({ machine, random }) => flap(random, () => pause(machine)),
+  'pausing again and again': ({ machine, random }) => flap(machine, random, () => pause(machine)),
   'crashing again and again': ({ machine, random }) =>
-    flap(random, () => {
+    flap(machine, random, () => {
       kill(machine)
       return () => undefined
     }),
   'cut off': ({ machine, others }) => cut(linksBetween(machine, others)),
   'flapping links': ({ machine, others, random }) =>
-    flap(random, () => cut(linksBetween(machine, others))),
+    flap(machine, random, () => cut(linksBetween(machine, others))),
   'cannot send': ({ machine, others }) => cut(others.map((other) => [machine, other])),
   'cannot receive': ({ machine, others }) => cut(others.map((other) => [other, machine])),
   'one broken link': ({ machine, others, random }) =>
@@ -74,7 +101,8 @@ function cut(links: readonly Link[]): Heal {
 }
 
 /** Begins and ends a fault in turn. It has its own generator, so that the step's choices do not depend on how long it lasts. */
-function flap(seeds: Random, begin: (random: Random) => Heal): Heal {
+function flap(machine: Machine, seeds: Random, begin: (random: Random) => Heal): Heal {
+  flapping.add(machine)
   const random = new SeededRandom(seeds.nextUint32())
   const periodMs = anyOf(random, [300, 1_500, 5_000])
   const ended = new AbortController()
@@ -97,6 +125,7 @@ function flap(seeds: Random, begin: (random: Random) => Heal): Heal {
     if (!ended.signal.aborted) throw error
   })
   return () => {
+    flapping.delete(machine)
     ended.abort()
     healOnce()
   }

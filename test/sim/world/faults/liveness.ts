@@ -9,7 +9,7 @@ import { describeError, eventually, expect, Violation } from '../../../campaign/
 import type { FaultContext } from '../fault-context.js'
 import { check } from '../workload/checks.js'
 import { typedPartition } from '../workload/tally.js'
-import { lastingFaults } from './lasting.js'
+import { flapping, lastingFaults } from './lasting.js'
 import type { Heal, LastingFault } from './lasting.js'
 import { fillWithSmallWrites } from './small-writes.js'
 import { overlapFaults, replacedCopies, untilSwitched, wantsPages } from './storm.js'
@@ -18,6 +18,8 @@ const peerSilenceMs = 3_000
 /** The longest pause before a stopped replica is opened again. */
 const reopenMsMax = 5_000
 const restartMs = 500
+/** A faulty replica may win one more election after it has given up. */
+const replacementsMax = 2
 /** Of the partition that one node cannot open. */
 const brokenPartition = 'broken'
 
@@ -59,7 +61,10 @@ export async function checkLiveness(step: FaultContext): Promise<void> {
   for (const name of nodes.names) {
     if (!core.includes(name) && !faults.has(name)) faults.set(name, inject(step, name))
   }
-  await checkProgress(step, core, partitions)
+  await checkNoCircle(step, async () => {
+    await checkProgress(step, core, partitions)
+    await sleep(anyOf(random, [0, 0, 15_000]))
+  })
 
   note('all faults end')
   for (const heal of [...faults.values(), healPartition]) heal?.()
@@ -80,6 +85,31 @@ export async function checkLiveness(step: FaultContext): Promise<void> {
   }
   const replaced = replacedCopies(step).find((copy) => !before.includes(copy))
   check(replaced === undefined, `a replica was replaced although no disk was damaged: ${replaced}`)
+}
+
+/** No replica gives up its leadership again and again while the faults stay the same. */
+async function checkNoCircle(
+  { nodes, operator: { program } }: FaultContext,
+  run: () => Promise<void>,
+): Promise<void> {
+  const terms = new Map<string, Set<number>>()
+  const collect = (): void => {
+    for (const name of nodes.names) {
+      for (const { partition, replacedLeader } of program.statusesOn([name])) {
+        if (replacedLeader === undefined || flapping.has(nodes.machine(name))) continue
+        const key = `${partition} on ${name}, for ${replacedLeader.cause}`
+        terms.set(key, (terms.get(key) ?? new Set<number>()).add(replacedLeader.term))
+      }
+    }
+  }
+  collect()
+  const before = new Map([...terms].map(([key, { size }]) => [key, size]))
+  const timer = setInterval(collect, 500)
+  await run().finally(() => clearInterval(timer))
+  for (const [key, { size }] of terms) {
+    const count = size - (before.get(key) ?? 0)
+    check(count <= replacementsMax, `the leadership circles: ${count} replacements of ${key}`)
+  }
 }
 
 async function createPartitions({ operator, variant }: FaultContext): Promise<string[]> {
@@ -106,11 +136,15 @@ export function untilStarted(
   })
 }
 
+const clientPortOf = (nodes: FaultContext['nodes'], name: string): number =>
+  Number(nodes.settings(name).clientListen.split(':').at(-1))
+
 export function inject({ nodes, random, note, drawErrno }: FaultContext, name: string): Heal {
   const kind = anyOf(random, Object.keys(lastingFaults) as LastingFault[])
   const others = nodes.names.filter((other) => other !== name).map((other) => nodes.machine(other))
   note(`${kind}: ${name}`)
-  return lastingFaults[kind]({ machine: nodes.machine(name), others, random, drawErrno })
+  const places = { clientPort: clientPortOf(nodes, name), backupDir: nodes.backupDir }
+  return lastingFaults[kind]({ machine: nodes.machine(name), others, random, drawErrno, ...places })
 }
 
 /** Runs an operation, which may have to wait for the fault to end. */
@@ -182,9 +216,10 @@ function slowDown({ nodes, random, note }: FaultContext): void {
   for (const name of nodes.names) {
     const machine = nodes.machine(name)
     machine.turnMs = anyOf(random, [turnMs, turnMs, turnMs, 0])
-    machine.disk.extraSyncMs = anyOf(random, [syncMs, syncMs, syncMs, 0])
+    const drawnMs = anyOf(random, [syncMs, syncMs, syncMs, 0])
+    machine.disk.extraSyncMs = Math.max(machine.disk.extraSyncMs, drawnMs)
     if (machine.turnMs > 0) note(`slow loop: ${name}, ${turnMs} ms`)
-    if (machine.disk.extraSyncMs > 0) note(`slow syncs: ${name}, ${syncMs} ms`)
+    if (drawnMs > 0) note(`slow syncs: ${name}, ${syncMs} ms`)
   }
 }
 
@@ -237,9 +272,16 @@ async function checkProgress(
     describeLeader: (partition) => describeLeader(step, partition),
   }
   const client = await operator.traffic.connect()
-  const goals = new Map<string, () => Promise<unknown>>([
+  const ofClients = [
     ...partitions.map((name) => [name, () => writeAndRead(client, name, timeoutMs)] as const),
-    [typedPartition, () => operator.typed.writeAndRead(timeoutMs)],
+    [typedPartition, () => operator.typed.writeAndRead(timeoutMs)] as const,
+  ]
+  // A port may be closed on purpose, so its node may keep leading. The nodes' own handles do not need it.
+  const ofHandles = partitions.map(
+    (name) => [name, () => writeAndReadOn(step, core, name, timeoutMs)] as const,
+  )
+  const goals = new Map<string, () => Promise<unknown>>([
+    ...(step.machine.world.network.filteredPorts.size > 0 ? ofHandles : ofClients),
     ['_control', () => decide(step, core, timeoutMs)],
   ])
   try {
@@ -271,11 +313,33 @@ function describeLeader({ nodes, operator }: FaultContext, partition: string): s
   return `; its leader ${leader} ${nodes.machine(leader).hasDescriptors ? 'runs' : 'has no descriptors'}`
 }
 
-async function writeAndRead(client: Client, partition: string, timeoutMs: number): Promise<void> {
+/** Through any one node of the core, because a faulty leader may neglect another. */
+function writeAndReadOn(
+  { operator: { program } }: FaultContext,
+  core: readonly string[],
+  partition: string,
+  timeoutMs: number,
+): Promise<void> {
+  const attempt = async (name: string): Promise<void> => {
+    const use = (node: Pick<Client, 'keyValue'>): Promise<void> =>
+      writeAndRead(node, partition, timeoutMs, `liveness of ${name}`)
+    expect(await program.useNode(name, use), 'it has no node')
+  }
+  return Promise.any(core.map(attempt)).catch((error: unknown) => {
+    throw (error as AggregateError).errors[0]
+  })
+}
+
+async function writeAndRead(
+  client: Pick<Client, 'keyValue'>,
+  partition: string,
+  timeoutMs: number,
+  key = 'liveness',
+): Promise<void> {
   const store = client.keyValue(partition)
-  await store.put('liveness', 'value', { timeoutMs })
-  check((await store.get('liveness', { timeoutMs })) !== null, `${partition} has lost a write`)
-  await store.delete('liveness', { timeoutMs })
+  await store.put(key, 'value', { timeoutMs })
+  check((await store.get(key, { timeoutMs })) !== null, `${partition} has lost a write`)
+  await store.delete(key, { timeoutMs })
 }
 
 /** An administrative call goes to one node, which must reach the leader. */
@@ -293,11 +357,14 @@ function decide(
 
 /** A faulty leader may keep its majority while it neglects one node of the core. The promise is then kept, but not through that node. */
 async function checkReplicate(
-  { operator: { program }, note }: FaultContext,
+  { operator: { program }, nodes, note }: FaultContext,
   core: readonly string[],
   bound: Bound,
 ): Promise<void> {
-  if (!core.includes(program.leaderOf(typedPartition) ?? '')) return
+  const leader = program.leaderOf(typedPartition)
+  if (leader === undefined) return
+  const { filteredPorts } = nodes.machine(leader).world.network
+  if (!core.includes(leader) && !filteredPorts.has(clientPortOf(nodes, leader))) return
   note(`replicate: ${core.join(', ')}`)
   const replicate = async (name: string): Promise<void> => {
     expect(await program.replicateOn(name, bound.ms), 'it has no node')
