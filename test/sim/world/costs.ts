@@ -20,7 +20,7 @@ const sampleCount = 30
 /** For each node. A process that has led or served may have a few more than a new one. */
 const spareTimers = 2
 /** A node opens these with their first use, and keeps them: its audit log, one more connection to each database, and one to each
- *  node's client port. The other end of that one is counted too. */
+ *  node's peer port. The other end of that one is counted too. */
 const openedOnDemand = /(\/audit\.log|\/state\.db)$|^n\d+: connection /
 
 /** The timers of all nodes together, whose number on each depends on who leads, and the descriptors of each node by their target. */
