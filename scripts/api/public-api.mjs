@@ -128,10 +128,11 @@ export class PublicApi {
   }
 }
 
-/** False for private members, and for constructors and static members of classes that cannot be imported. */
+/** False for private and internal members, and for constructors and static members of classes that cannot be imported. */
 function isPublic(item, node) {
   if (!ts.isClassElement(node) && !ts.isTypeElement(node)) return true
   if (node.name !== undefined && ts.isPrivateIdentifier(node.name)) return false
+  if (ts.getJSDocTags(node).some(({ tagName }) => tagName.text === 'internal')) return false
   const flags = ts.getCombinedModifierFlags(node)
   if (flags & ts.ModifierFlags.NonPublicAccessibilityModifier) return false
   const needsClass = ts.isConstructorDeclaration(node) || flags & ts.ModifierFlags.Static

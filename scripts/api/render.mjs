@@ -191,10 +191,12 @@ const dedent = (text) => text.replace(/^ {4}/gm, '')
 function rowOf(property) {
   const isStatic = ts.getCombinedModifierFlags(property) & ts.ModifierFlags.Static
   const name = `${isStatic ? 'static ' : ''}${nameOf(property)}${property.questionToken ? '?' : ''}`
-  const type = (property.type ?? property.initializer)
+  const written = (property.type ?? property.initializer)
     .getText()
     .replace(/\/\*\*[^]*?\*\/|import\(["'][^"']+["']\)\./g, '')
     .replace(/\s+/g, ' ')
+  // The question mark says that already.
+  const type = property.questionToken ? written.replace(/^([^=]*) \| undefined$/, '$1') : written
   const quoted = type.includes('`') ? `\`\` ${type} \`\`` : `\`${type}\``
   const { summary, tags } = commentOf(property)
   const cells = [`\`${name}\``, quoted, [summary, ...tags].join(' ').trim()]
