@@ -104,6 +104,15 @@ test('without a majority of _control partitions take writes, elect leaders and c
   t.regex(refused.stderr, /no leader of _control has answered/)
 })
 
+test('no partition is marked as a tenant if one of the names is unknown', async (t) => {
+  const { nodes, run } = await fourNodes(t)
+
+  const refused = await nodes.command(['partitions', 'mark-tenant', 'default', 'nope'], all)
+
+  t.regex(refused.stderr, /no partition nope, so nothing was marked/)
+  t.regex(await run('partitions', 'mark-tenant', 'default'), /default is a tenant/)
+})
+
 test('what cannot be placed is refused with a reason for every node', async (t) => {
   const { nodes, run } = await fourNodes(t)
   await run('nodes', 'drain', 'n2')

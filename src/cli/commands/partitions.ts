@@ -179,6 +179,12 @@ async function markTenants(
   context: CommandContext,
 ): Promise<void> {
   await administer(flags, context, async (cluster) => {
+    const known = new Set((await cluster.partitions()).map(({ partition }) => partition))
+    const unknown = partitions.filter((name) => !known.has(name))
+    if (unknown.length > 0) {
+      const message = `there is no partition ${unknown.join(' or ')}, so nothing was marked; clustor partitions list shows the names`
+      throw new ClustorError('ERR_INVALID_ARGUMENT', message)
+    }
     for (const partition of partitions)
       await cluster.markTenant({ partition, timeoutMs: flags.timeout })
     const marked =
