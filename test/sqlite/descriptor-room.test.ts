@@ -9,17 +9,19 @@ import { currentWorld } from '../sim/world/runtime/world.js'
 
 const machines = { store: () => new KeyValueMachine() }
 
-test('a call does not wait for descriptors that the program holds', async (t) => {
-  currentWorld()!.current.machine.descriptorsMax = 1_024
-  const { node } = await openLone(t, { machines, sleepAfterMs: 1_000 })
-  await node.ready()
-  await node.cluster.createPartition({ partition: 'tenant', machine: 'store' })
-  await pause(10_000)
-  t.is(node.status().sleepingCount, 1)
-  while (readdirSync('/proc/self/fd').length < 924) openSync('/tmp/own', 'w')
+for (const freeCount of [100, 20]) {
+  test(`a call does not wait if the program holds all but ${freeCount} descriptors`, async (t) => {
+    currentWorld()!.current.machine.descriptorsMax = 1_024
+    const { node } = await openLone(t, { machines, sleepAfterMs: 1_000 })
+    await node.ready()
+    await node.cluster.createPartition({ partition: 'tenant', machine: 'store' })
+    await pause(10_000)
+    t.is(node.status().sleepingCount, 1)
+    while (readdirSync('/proc/self/fd').length < 1_024 - freeCount) openSync('/tmp/own', 'w')
 
-  await t.notThrowsAsync(node.keyValue('tenant').put('key', 'value', { timeoutMs: 1_000 }))
-})
+    await t.notThrowsAsync(node.keyValue('tenant').put('key', 'value', { timeoutMs: 1_000 }))
+  })
+}
 
 test('a start opens no more tenants at once than fit', async (t) => {
   const options = { machines, sleepAfterMs: 3_600_000 }

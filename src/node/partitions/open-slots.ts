@@ -25,6 +25,7 @@ export class OpenSlots {
   /** `demand`: an attempt has begun or has had to wait. */
   readonly events = new EventEmitter<{ demand: [] }>()
   readonly #budget: Pick<DescriptorBudget, 'roomFor'>
+  readonly #hasOpenTenants: () => boolean
   readonly #queues: Readonly<Record<QueueName, Map<unknown, Waiter>>> = {
     peer: new Map(),
     call: new Map(),
@@ -34,8 +35,9 @@ export class OpenSlots {
   #closedMs = -Infinity
   #timer: NodeJS.Timeout | undefined
 
-  constructor(budget: Pick<DescriptorBudget, 'roomFor'>) {
+  constructor(budget: Pick<DescriptorBudget, 'roomFor'>, hasOpenTenants = (): boolean => true) {
     this.#budget = budget
+    this.#hasOpenTenants = hasOpenTenants
   }
 
   /** The attempts that are under way, and the tenants that come next. */
@@ -94,6 +96,8 @@ export class OpenSlots {
   #fits(purpose: 'peer' | 'call', { sinceMs }: Waiter): boolean {
     const stalledMs = performance.now() - Math.max(sinceMs, this.#closedMs)
     if (stalledMs >= patienceMs || this.#budget.roomFor(purpose) > this.#busyCount) return true
-    return stalledMs >= stall.ms && this.#budget.roomFor('peer') > this.#busyCount + stall.peerCount
+    if (stalledMs < stall.ms) return false
+    const canFreeNothing = this.#busyCount === 0 && !this.#hasOpenTenants()
+    return canFreeNothing || this.#budget.roomFor('peer') > this.#busyCount + stall.peerCount
   }
 }

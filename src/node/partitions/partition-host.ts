@@ -30,6 +30,7 @@ import { internalService } from './internal-service.js'
 import { machineResources } from './key-value-host.js'
 import { OpenSlots } from './open-slots.js'
 import { ProgramHandles } from './program-handles.js'
+import { canSleep } from './running-partition.js'
 import type { RunningPartition } from './running-partition.js'
 import { Sleepers } from './sleepers.js'
 import { StateBudget } from './state-budget.js'
@@ -76,7 +77,7 @@ export class PartitionHost {
       disk,
       keys,
       host: this.#shared,
-      openSlots: new OpenSlots(budget),
+      openSlots: new OpenSlots(budget, () => this.running().some(canSleep)),
       onOldDirectory: (name) => this.#distrustOthers(name),
       onOpened: (partition, replica) => {
         this.sleepers.noteOpened(partition)
@@ -334,6 +335,6 @@ export class PartitionHost {
 
 /** With `leaseMs`, or without quiescence, no partition sleeps. */
 function evictsReplicas({ config: { options }, mayUse }: PartitionHostPorts): boolean {
-  const canSleep = options.sleepAfterMs > 0 && options.leaseMs === 0 && options.quiesceCreatedMs > 0
-  return canSleep && mayUse('sleeping-partitions') && mayUse('release-0-8')
+  const hasSleep = options.sleepAfterMs > 0 && options.leaseMs === 0 && options.quiesceCreatedMs > 0
+  return hasSleep && mayUse('sleeping-partitions') && mayUse('release-0-8')
 }
