@@ -119,3 +119,28 @@ test('a tenant that is always evicted before it is idle has little log to replay
   t.is(node.partition('store'), undefined)
   t.true((await node.whenOpen('store')).status().snapshots!.logBytes < 2 ** 20)
 })
+
+test('tenants in use stay open while no call waits for their descriptors', async (t) => {
+  const { current } = currentWorld()!
+  current.machine.descriptorsMax = 200
+  const { node } = await openLone(t, {
+    machines: { store: () => new KeyValueMachine() },
+    ...neverIdle,
+  })
+  await node.ready()
+  const names = ['a', 'b', 'c']
+  for (const partition of names) await node.cluster.createPartition({ partition, machine: 'store' })
+  const readFor = async (count: number): Promise<unknown[]> => {
+    for (let left = count; left > 0; left--)
+      await Promise.all([...names.map((name) => node.keyValue(name).get('key')), pause(200)])
+    return names.map((name) => node.partition(name)?.status().term)
+  }
+  const terms = await readFor(20)
+
+  // Less than a quarter is free, and more than an eighth.
+  current.hold(...Array<string>(160 - current.descriptorCount).fill('a file of the program'))
+
+  t.deepEqual(await readFor(20), terms)
+  await pause(3_000)
+  t.notDeepEqual(await readFor(1), terms)
+})

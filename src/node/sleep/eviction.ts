@@ -45,8 +45,9 @@ interface Poll {
 }
 
 const pollMs = 250
-/** How long a tenant must have been unused: when the next one does not fit, and when a resource is merely near its limit. */
-const idleMsMin = { short: 50, near: 10_000 }
+/** How long a tenant must have been unused: when a call has to wait for its descriptors, when the node's own work lacks room, and
+ *  when a resource is merely near its limit. */
+const idleMsMin = { call: 50, work: 1_000, near: 10_000 }
 /** A resource is near its limit from this share on, which is below the share at which `clustor why` warns. */
 const nearShare = 0.75
 /** Memory is freed late, so each second evicts only this share of the open tenants. */
@@ -71,7 +72,7 @@ export class Eviction {
   /** The partitions that this node is evicting, until their files are closed. */
   readonly #underWay = new Set<string>()
   /** The most recently used first. */
-  #order = { candidates: [] as RunningPartition[], untilMs: 0 }
+  #order = { candidates: [] as { running: RunningPartition; usedMs: number }[], untilMs: 0 }
   #nextSecondMs = 0
 
   constructor(ports: IdlePorts, parts: EvictionParts) {
@@ -107,12 +108,16 @@ export class Eviction {
     if (isNear) this.#evictOldest(Math.ceil(tenants.length * sharePerSecond), idleMsMin.near)
   }
 
-  /** Keeps room for the openings that are due, and one more. */
+  /** Keeps room for the openings that are due, and one more. A tenant that is in use would come back at once, so it gives way only
+   *  to an opening that cannot begin otherwise. */
   #makeRoom(): void {
     const { budget, supervisor } = this.#ports.host
-    const wanted = 1 + supervisor.openSlots.demand + this.#parts.patrol.demand
-    const lack = wanted - budget.roomFor('work') - this.#underWay.size
-    if (lack > 0) this.#evictOldest(lack, idleMsMin.short)
+    const { demand } = supervisor.openSlots
+    const lack = 1 + demand + this.#parts.patrol.demand - budget.roomFor('work')
+    if (lack <= this.#underWay.size) return
+    this.#evictOldest(lack - this.#underWay.size, idleMsMin.work)
+    const waitingCount = demand - budget.roomFor('call') - this.#underWay.size
+    if (waitingCount > 0) this.#evictOldest(waitingCount, idleMsMin.call)
   }
 
   #evictOldest(count: number, idleMs: number): void {
@@ -120,13 +125,16 @@ export class Eviction {
     if (nowMs >= this.#order.untilMs) {
       const tenants = this.#ports.host.running().filter(canSleep)
       const timed = tenants.map((running) => ({ running, usedMs: this.#usedMsOf(running) }))
-      const candidates = timed.sort((a, b) => a.usedMs - b.usedMs).map(({ running }) => running)
-      this.#order = { candidates: candidates.reverse(), untilMs: nowMs + orderMs }
+      const candidates = timed.sort((a, b) => a.usedMs - b.usedMs).reverse()
+      this.#order = { candidates, untilMs: nowMs + orderMs }
     }
+    const { candidates } = this.#order
     const endSize = Math.min(evictionsMax, this.#underWay.size + count)
     while (this.#underWay.size < endSize) {
-      const running = this.#order.candidates.pop()
-      if (running === undefined) return
+      const oldest = candidates.at(-1)
+      if (oldest === undefined || nowMs - oldest.usedMs < idleMs) return
+      candidates.pop()
+      const { running } = oldest
       const { replica } = running
       if (this.#runningOf(replica.name) !== running || this.#underWay.has(replica.name)) continue
       if (nowMs < this.#recencyOf(replica).retryMs) continue

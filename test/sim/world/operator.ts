@@ -34,7 +34,7 @@ const patienceMs = 15_000
 /** How long the idle partitions get to close again, when a step has woken them. */
 const restMs = 6_000
 /** How many idle partitions are kept open at once on nodes that evict replicas. */
-const batchSize = 3
+const batchSize = 2
 
 /** The campaign's operator, with a typed partition, and with `clustor why` for a cluster that does not heal. */
 export class WorldOperator extends Operator {
