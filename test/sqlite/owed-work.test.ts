@@ -57,6 +57,20 @@ test('writes succeed while the backup is away, and are uploaded after a restart 
   t.deepEqual(tenants.shortages, [])
 })
 
+test('tenants whose snapshots cannot be uploaded are evicted too', async (t) => {
+  const tenants = await CrowdedTenants.start(t)
+  const giveBack = takeBackupAway()
+
+  for (const name of tenants.names)
+    for (const note of ['a', 'b'])
+      await tenants.call(name, ({ commands }) => commands.add(note.repeat(600_000)))
+
+  t.true(tenants.openOn('n1').length < 12)
+  t.deepEqual(tenants.shortages, [])
+  giveBack()
+  await tenants.untilAtRest()
+})
+
 test('a drain uploads what evicted tenants owe', async (t) => {
   const tenants = await CrowdedTenants.start(t)
   await tenants.untilAtRest()
