@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 
 import { snapshotIdleMs } from '../../../src/database/statements/steps.js'
-import { evictionCountOn } from './evictions.js'
+import { closingCountOn } from './evictions.js'
 import type { WorldOperator } from './operator.js'
 import type { Resources } from './runtime/process.js'
 import { find } from './runtime/syscalls.js'
@@ -12,8 +12,8 @@ const closeMs = 30_000
 const pollMs = 250
 /** For the entries, the snapshots and the pages of a tenant's few writes. */
 const growthBytesMax = 256 * 1024
-/** The wake after an eviction adds an election of 12 KiB to the log, whose next segment is twice as large as the last. */
-const evictionBytes = 3 * 12 * 1024
+/** A wake adds an election of 12 KiB to the log, whose next segment is twice as large as the last. */
+const wakeBytes = 3 * 12 * 1024
 /** The longest timeout of a call that the clients may have left behind. A database also waits for their read-only transactions. */
 const callMs = 20_000
 const sampleCount = 30
@@ -68,14 +68,16 @@ export class Costs {
 
   /** No replica of a tenant may take more than twice its first size, beside what was written. */
   checkBytes(): void {
-    const { nodes, tenants, journal } = this.#operator
+    const { nodes, tenants, journal, evicts } = this.#operator
     for (const { name } of tenants.all) {
       const bytes = Math.max(...nodes.names.map((node) => this.#bytesOf(node, name)))
       const first = this.#firstBytes.get(name) ?? bytes
       this.#firstBytes.set(name, first)
       journal.write('costs', `${name} takes ${bytes} bytes`)
-      const counts = nodes.names.map((node) => evictionCountOn(nodes.machine(node), name))
-      if (bytes > 2 * first + growthBytesMax + evictionBytes * Math.max(...counts))
+      // Where nodes evict, the checks themselves wake a tenant too often for `growthBytesMax`.
+      const counts = nodes.names.map((node) => closingCountOn(nodes.machine(node), name))
+      const wakeCount = evicts ? Math.max(...counts) : 0
+      if (bytes > 2 * first + growthBytesMax + wakeBytes * wakeCount)
         this.#fail(`the idle ${name} takes ${bytes} bytes, and at first took ${first}`)
     }
   }

@@ -1,26 +1,35 @@
-/** Counts the replicas that the nodes of a world have evicted. No status tells an eviction from a sleep. */
+/** Counts the replicas that the nodes of a world have closed until they are needed. No status tells an eviction from a sleep. */
+import { Sleepers } from '../../../src/node/partitions/sleepers.js'
 import { IdlePartitions } from '../../../src/node/sleep/idle-partitions.js'
 import type { Machine } from './runtime/machine.js'
 import { currentWorld } from './runtime/world.js'
 import type { World } from './runtime/world.js'
 
-const evictions = new WeakMap<World, { machine: Machine; partition: string }[]>()
+const evictionCounts = new WeakMap<World, number>()
+const closingCounts = new WeakMap<Machine, Map<string, number>>()
 
-export const evictionCountIn = (world: World): number => evictions.get(world)?.length ?? 0
+export const evictionCountIn = (world: World): number => evictionCounts.get(world) ?? 0
 
-export const evictionCountOn = (machine: Machine, partition: string): number =>
-  (evictions.get(machine.world) ?? []).filter(
-    (each) => each.machine === machine && each.partition === partition,
-  ).length
+/** Its evictions and its sleeps. */
+export const closingCountOn = (machine: Machine, partition: string): number =>
+  closingCounts.get(machine)?.get(partition) ?? 0
 
-// eslint-disable-next-line @typescript-eslint/unbound-method -- It is called with its object.
+/* eslint-disable @typescript-eslint/unbound-method -- Each is called with its object. */
 const { close } = IdlePartitions.prototype
+const { putToSleep } = Sleepers.prototype
+/* eslint-enable @typescript-eslint/unbound-method */
 
-IdlePartitions.prototype.close = function (this: IdlePartitions, running, duties) {
+IdlePartitions.prototype.close = function (this: IdlePartitions, ...given) {
   const world = currentWorld()
-  if (world) {
-    if (!evictions.has(world)) evictions.set(world, [])
-    evictions.get(world)!.push({ machine: world.current.machine, partition: running.replica.name })
+  if (world) evictionCounts.set(world, evictionCountIn(world) + 1)
+  close.apply(this, given)
+}
+
+Sleepers.prototype.putToSleep = function (this: Sleepers, name, note) {
+  const machine = currentWorld()?.current.machine
+  if (machine) {
+    const counts = closingCounts.get(machine) ?? new Map<string, number>()
+    closingCounts.set(machine, counts.set(name, closingCountOn(machine, name) + 1))
   }
-  close.call(this, running, duties)
+  putToSleep.call(this, name, note)
 }

@@ -45,7 +45,8 @@ export class WorldOperator extends Operator {
   readonly lateRequests = new LateRequests()
   readonly tenants: Tenants
   readonly costs: Costs
-  readonly #evicts: boolean
+  /** Whether the nodes have so few descriptors that they evict idle partitions. */
+  readonly evicts: boolean
   readonly #note: OperatorOptions['note']
   /** The workloads that an idle step has stopped; null outside such a step. */
   #resting: Workload[] | null = null
@@ -60,7 +61,7 @@ export class WorldOperator extends Operator {
     this.traffic = traffic
     this.typed = new TallyClients(traffic, program)
     this.tenants = new Tenants(features.includes('more tenants than descriptors'))
-    this.#evicts = features.includes('sleep') && descriptorsMaxOf(features) < Infinity
+    this.evicts = features.includes('sleep') && descriptorsMaxOf(features) < Infinity
     this.costs = new Costs(this, fail)
     this.rebalancesItself = features.includes('automatic rebalancing')
     this.#note = note
@@ -188,12 +189,12 @@ export class WorldOperator extends Operator {
     const idle = this.idlePartitions
     const crowd = this.tenants.isCrowded ? this.tenants.all.map(({ name }) => name) : []
     const examine = async (batch: readonly string[]): Promise<void> => {
-      using _awake = this.program.keepAwake([typedPartition, ...batch], this.#evicts)
+      using _awake = this.program.keepAwake([typedPartition, ...batch], this.evicts)
       const unexamined = idle.filter((name) => !batch.includes(name))
       await super.converge(timeoutMs, unexamined)
     }
     const others = idle.filter((name) => !crowd.includes(name))
-    do await examine(others.splice(0, this.#evicts ? batchSize : others.length))
+    do await examine(others.splice(0, this.evicts ? batchSize : others.length))
     while (others.length > 0)
     // Each wake would evict another tenant, and would hide one that does not catch up without a call.
     let left = await this.#withoutSettled(crowd)
