@@ -302,7 +302,7 @@ export function rankReasons(
   const problems: { cause: ReportedReason; consequences: ReportedReason[] }[] = []
   // Thousands of partitions may each have a reason, but few reasons have a rule.
   const causes: typeof problems = []
-  const all = distinct([...withLossyNode(reasons), ...blockedNodes(reasons)])
+  const all = distinct([...withLossyNode(withoutLateProbes(reasons)), ...blockedNodes(reasons)])
   for (const reason of ordered(all.flatMap((each) => checked(each, running)))) {
     const found = causes.find(({ cause }) => explains[cause.code]?.(cause, reason))
     if (found === undefined) {
@@ -326,16 +326,30 @@ function blockedNodes(reasons: readonly ReportedReason[]): ReportedReason[] {
   })
 }
 
+/** The nodes whose event loop has stalled long enough for the others to give up on them. */
+const stalledNodes = (reasons: readonly ReportedReason[]): string[] =>
+  reasons
+    .filter((each) => isOneOf(each, 'event-loop-lag', 'slow-call'))
+    .flatMap(({ evidence, toldBy }) =>
+      Number(evidence?.['longestMs']) >= blockedMsMin ? toldBy : [],
+    )
+
+/** A node that keeps stalling answers probes too late, and then its firewall is not to blame. */
+function withoutLateProbes(reasons: readonly ReportedReason[]): readonly ReportedReason[] {
+  const stalled = stalledNodes(reasons.filter((each) => rankOf(each) !== 'note'))
+  const isLate = ({ code, subject, evidence }: Reason): boolean =>
+    code === 'client-address-unreachable' &&
+    stalled.includes(subject) &&
+    String(evidence?.['error']).includes('timed out')
+  return reasons.filter((each) => !isLate(each))
+}
+
 /** Each node reports its own links. If those of several pairs of nodes have one node in common, that one is named first.
  *  A node whose event loop is blocked falls silent too, and then the network is not to blame. */
 function withLossyNode(reasons: readonly ReportedReason[]): readonly ReportedReason[] {
   const isLink = (reason: Reason): boolean => reason.code === 'packets-lost'
   if (!reasons.some(isLink)) return reasons
-  const blocked = reasons
-    .filter((each) => isOneOf(each, 'event-loop-lag', 'slow-call'))
-    .flatMap(({ evidence, toldBy }) =>
-      Number(evidence?.['longestMs']) >= blockedMsMin ? toldBy : [],
-    )
+  const blocked = stalledNodes(reasons)
   const kept = reasons.filter((each) => !isLink(each) || !blocked.includes(each.subject))
   const links = kept.filter(isLink)
   const ends = [...new Set(links.flatMap(({ subject, toldBy }) => [subject, toldBy]))].sort()

@@ -148,3 +148,18 @@ test('an error that differs only in its partition and its files is one problem',
     ],
   )
 })
+
+test('the firewall is not blamed for probes that a stalling node answers too late', (t) => {
+  const firstCode = (rank: 'symptom' | 'note', error: string): string | undefined =>
+    rankReasons([
+      told('n2', 'client-address-unreachable', 'n1', {
+        rank: 'outage',
+        evidence: { node: 'n1', error },
+      }),
+      told('n1', 'event-loop-lag', 'n1', { rank, evidence: { longestMs: 3_000, lagMs: 3_000 } }),
+    ])[0]?.cause.code
+
+  t.is(firstCode('symptom', 'h:1 timed out while connecting'), 'event-loop-lag')
+  t.is(firstCode('note', 'h:1 timed out while connecting'), 'client-address-unreachable')
+  t.is(firstCode('symptom', 'connect ECONNREFUSED'), 'client-address-unreachable')
+})
