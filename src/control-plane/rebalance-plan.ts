@@ -26,6 +26,8 @@ export interface BalancedPartition {
   /** Null if none is known. Its replicas can still be moved. */
   readonly leader: string | null
   readonly mountedOn: readonly string[]
+  /** The nodes that have given up its leadership for a fault. They would keep it if they got it back. */
+  readonly yieldedOn?: readonly string[]
   /** Why nothing about it may change, such as `is frozen`. */
   readonly obstacle: string | null
 }
@@ -87,8 +89,9 @@ function replicasOf(partition: BalancedPartition, nodes: Nodes): SpreadItem {
 
 /** @param partition with its members after the moves. */
 function leadershipOf(partition: BalancedPartition, nodes: Nodes): SpreadItem {
-  const { members, voters, leader, mountedOn, obstacle, needs } = partition
+  const { members, voters, leader, mountedOn, yieldedOn = [], obstacle, needs } = partition
   const mayEnter = (node: string): boolean => {
+    if (node !== leader && yieldedOn.includes(node)) return false
     const found = (voters ?? members).includes(node) ? nodes.get(node) : undefined
     return found?.state === 'active' && found.machines.has(needs)
   }

@@ -362,6 +362,11 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     return { leads: this.#loop.role === 'leader', rests: this.#loop.clock.isResting }
   }
 
+  /** @internal See `LeaderReplacement.hasYielded`. */
+  get hasYielded(): boolean {
+    return this.#loop.replacement.hasYielded
+  }
+
   /** @internal Calls back whenever `activity.rests` becomes false. */
   onRestEnd(listener: () => void): void {
     this.#loop.clock.onRestEnd(listener)

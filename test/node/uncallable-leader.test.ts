@@ -84,6 +84,27 @@ for (const [name, begin] of Object.entries(faults)) {
   })
 }
 
+test('a rebalance returns no leadership to a node before its client port is back', async (t) => {
+  const crowd = await start(t)
+  const transfers = async (): Promise<number> => {
+    const { steps } = await crowd.on('n2', ({ cluster }) => cluster.rebalance())
+    return steps.filter(({ to }) => to === 'n1').length
+  }
+  await crowd.on('n1', ({ cluster }) =>
+    cluster.createPartition({ partition: 'q', machine: 'store' }),
+  )
+  for (const partition of ['default', 'q']) await crowd.lead(partition, 'n1')
+  faults['a filtered client port'](crowd, 'n1')
+  await untilReplaced(crowd)
+  await pause(5_000)
+
+  t.is(await transfers(), 0)
+
+  currentWorld()!.network.filteredPorts.clear()
+  await pause(15_000)
+  t.is(await transfers(), 1)
+})
+
 test('a leader stays if its client port has never answered the others', async (t) => {
   const crowd = await start(t)
   faults['a filtered client port'](crowd, 'n1')

@@ -44,6 +44,8 @@ interface ReplicaRow {
   readonly version: number
   readonly isFrozen: boolean
   readonly leads: boolean
+  /** It has given up the leadership for a fault. An older node does not say. */
+  readonly hasYielded: boolean
 }
 
 interface Answer extends BalancedNode {
@@ -75,6 +77,7 @@ export class BalanceSurvey {
     const present = membersOf(state, { replicas: null, members: [] })
     const nodes = await Promise.all(present.map((node) => this.#ask(node)))
     const rows = mergeRows(nodes)
+    const yielded = yieldersOf(nodes)
     const partitions = state.partitions.map((each): BalancedPartition => {
       const { name: partition, machine, replicas } = each
       const row = rows.get(partition)
@@ -87,6 +90,7 @@ export class BalanceSurvey {
         voters: replicas === null ? namesOf(voters) : null,
         leader: row?.leads === true ? row.node : null,
         mountedOn: namesOf(nodes.filter(({ mounts }) => mounts.has(partition))),
+        yieldedOn: yielded.get(partition) ?? [],
         obstacle: obstacleOf(row),
       }
     })
@@ -163,6 +167,7 @@ export class BalanceSurvey {
       voters: configuration.incoming,
       isFrozen: fence.isFrozen,
       leads: role === 'leader',
+      hasYielded: replica.hasYielded,
     }
   }
 }
@@ -176,6 +181,7 @@ function rowOfSleeper(partition: string, note: SleepNote): ReplicaRow {
     voters,
     isFrozen: frozen !== null,
     leads: false,
+    hasYielded: false,
   }
 }
 
@@ -185,6 +191,16 @@ function mergeRows(nodes: readonly Answer[]): Map<string, ReplicaRow & { readonl
     .flatMap(({ node, held }) => held.map((row) => ({ ...row, node })))
     .sort((a, b) => Number(a.leads) - Number(b.leads) || a.version - b.version || a.bytes - b.bytes)
   return new Map(ascending.map((row) => [row.partition, row]))
+}
+
+/** By partition, the nodes that have given up its leadership for a fault. */
+function yieldersOf(nodes: readonly Answer[]): Map<string, readonly string[]> {
+  const found = new Map<string, readonly string[]>()
+  for (const { node, held } of nodes) {
+    for (const { partition, hasYielded } of held)
+      if (hasYielded) found.set(partition, [...(found.get(partition) ?? []), node])
+  }
+  return found
 }
 
 function obstacleOf(row: ReplicaRow | undefined): string | null {
@@ -211,5 +227,6 @@ function readRow(value: unknown): ReplicaRow {
     version: readCount(map['version'], 'version'),
     isFrozen: map['isFrozen'] === true,
     leads: map['leads'] === true,
+    hasYielded: map['hasYielded'] === true,
   }
 }

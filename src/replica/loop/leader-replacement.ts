@@ -87,6 +87,12 @@ export class LeaderReplacement {
     return sinceMs !== null && !(this.#isChosen && sinceMs === this.#yielded.outageSinceMs)
   }
 
+  /** Whether it would keep a leadership that it has given up for a fault, which lasts or may last. */
+  get hasYielded(): boolean {
+    const sinceMs = this.#parts.clientAccess?.outageSinceMs() ?? null
+    return this.#yielded.isSlow || (sinceMs !== null && sinceMs === this.#yielded.outageSinceMs)
+  }
+
   /** Messages to a replica were lost, as each heartbeat to one that is down is. */
   noteLost(replica: ReplicaId): void {
     this.#lostMs.set(replica, this.#nowMs)
