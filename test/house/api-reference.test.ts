@@ -17,7 +17,7 @@ test("an entry's page links every value that the entry exports", (t) => {
 
 test('a method has its signature and errors, and an option its type', (t) => {
   t.regex(pageOf('clustor'), /#### Node\.open method\n\n```ts\nstatic open\([^#]*Throws: `ERR_/)
-  t.regex(pageOf('log'), /^\| `startIndex\?` \| `number \\\| undefined` \| \w/m)
+  t.regex(pageOf('log'), /^\| `startIndex\?` \| `number` \| \w/m)
 })
 
 test('the main exports come first with their example, and recovery tools have their own page', (t) => {

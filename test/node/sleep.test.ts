@@ -253,7 +253,9 @@ test('the only copy of a sleeping partition is not given up for a repair', async
   const holder = crowd.names.find((name) => crowd.status(name, 'p') !== undefined)!
   await until(() => crowd.node(holder).status().sleepingCount === 1, patiently)
 
-  const replaced = crowd.on(holder, async ({ repairs }) => await repairs.replace('p'))
+  const replaced = crowd.on(holder, ({ repairs }) =>
+    Promise.resolve('p').then((name) => repairs.replace(name)),
+  )
 
   await t.throwsAsync(replaced, { code: 'ERR_NOT_FOUND', message: /no reachable majority/ })
   t.is(String((await crowd.on('n1', (node) => node.keyValue('p').get('key')))?.value), 'value')

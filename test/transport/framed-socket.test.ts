@@ -1,4 +1,3 @@
-import type net from 'node:net'
 import { PassThrough } from 'node:stream'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import test from 'ava'
@@ -11,7 +10,7 @@ const frame = Buffer.of(1, 0, 0, 0, frameTypes.status)
 
 test('a socket that is paused again by a held frame reads nothing until the held frames are used up', async (t) => {
   const wire = new PassThrough()
-  const socket = new FramedSocket(wire as unknown as net.Socket, new ManualTimers(), {
+  const socket = new FramedSocket(wire, new ManualTimers(), {
     onBody: () => socket.pauseReading(),
     onClose: () => undefined,
   })

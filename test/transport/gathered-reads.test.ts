@@ -1,4 +1,3 @@
-import type net from 'node:net'
 import { PassThrough } from 'node:stream'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 
@@ -11,7 +10,7 @@ import { systemTimers } from '../../src/os/timers.js'
 function recorded(raw = new PassThrough()) {
   const reads: number[] = []
   let count = 0
-  new FramedSocket(raw as unknown as net.Socket, systemTimers, {
+  new FramedSocket(raw, systemTimers, {
     onBody: () => (count += 1),
     onRead: () => {
       reads.push(count)
