@@ -56,7 +56,8 @@ export class ClientProbes {
   outageSinceMs: number | null = null
   readonly #ports: ClientProbePorts
   readonly #exchange: SettingExchange
-  readonly #reached = new Set<string>()
+  /** By node, the address at which it has last answered. */
+  readonly #reached = new Map<string, string>()
   #probed: Probed[] = []
   /** Rounds in a row in which this node had no descriptor for a probe. */
   #shortageCount = 0
@@ -73,7 +74,7 @@ export class ClientProbes {
       .filter(({ failureCount }) => failureCount >= failureCountMin)
       .map(({ node, address, error }) => {
         const [reachedBy] = [...this.#exchange.heard].find(([, of]) => of[node] === 'answers') ?? []
-        const wasReachable = this.#reached.has(node)
+        const wasReachable = this.#reached.get(node) === address
         return { node, address, error, wasReachable, ...(reachedBy !== undefined && { reachedBy }) }
       })
   }
@@ -135,10 +136,11 @@ export class ClientProbes {
     this.outageSinceMs = this.#isUncallable(node) ? (this.outageSinceMs ?? performance.now()) : null
   }
 
-  #resultOf({ node, failureCount }: Probed): [string, Result][] {
-    if (failureCount === 0) return this.#reached.has(node) ? [[node, 'answers']] : []
+  #resultOf({ node, address, failureCount }: Probed): [string, Result][] {
+    const hasAnswered = this.#reached.get(node) === address
+    if (failureCount === 0) return hasAnswered ? [[node, 'answers']] : []
     if (failureCount < failureCountMin) return [[node, 'failing']]
-    return [[node, this.#reached.has(node) ? 'lost' : 'closed']]
+    return [[node, hasAnswered ? 'lost' : 'closed']]
   }
 
   #resultsOf(node: string): string[] {
@@ -159,7 +161,7 @@ export class ClientProbes {
     target.isLargeDue = hasAnswered
     if (isLarge && error?.code === 'ERR_TIMEOUT') target.droppedCount += 1
     else if (isLarge || !hasAnswered) target.droppedCount = 0
-    if (hasAnswered) this.#reached.add(target.node)
+    if (hasAnswered) this.#reached.set(target.node, target.address)
     target.failureCount = hasAnswered ? 0 : target.failureCount + 1
     target.error = error?.message ?? ''
     const isUnconfirmed = (count: number): boolean => count > 0 && count < failureCountMin
