@@ -82,6 +82,16 @@ export const diskReasons = {
     sentence: ({ syncMs }, node) => `The disk of ${node} is slow: a sync takes about ${syncMs} ms`,
     help: 'Transfer its leaderships with `clustor nodes drain NODE`. Repair the disk, or move `walDir` to a faster one. Then run `clustor nodes resume NODE`. With the option `diskLagMsMax`, the leader of a database hands over by itself.',
   }),
+  'thread-pool-blocked': row({
+    rank: 'degraded',
+    meaning: "A call has waited for a thread of libuv's pool for 10 s.",
+    check: null,
+    errors: [],
+    find: ({ threadPoolBlockedMs: ms = null, node }) => when(ms !== null, node, { ms: ms ?? 0 }),
+    sentence: ({ ms }, node) =>
+      `All threads of libuv's pool on ${node} have been busy for ${Math.round(ms / 1_000)} s, so its snapshots and DNS lookups wait`,
+    help: 'Look for file, DNS, crypto or zlib calls of the program that hang or take long, such as those on a network file system. Move them to a worker process, or raise `UV_THREADPOOL_SIZE`. `clustor why --since 1h` shows when it began.',
+  }),
   'disk-unsafe': row({
     meaning: 'A file system of the node is mounted so that a sync does not reach the device.',
     check: null,

@@ -40,6 +40,8 @@ export interface Facts extends StandingFacts {
   /** Connected nodes whose client address does not answer this one. */
   readonly unreachableClients?: readonly ClientAddressFacts[]
   readonly lossyLinks?: readonly LossyLinkFacts[]
+  /** Null while libuv's thread pool takes calls. */
+  readonly threadPoolBlockedMs?: number | null
   /** Where the data are; null while nobody has looked. */
   readonly disk: { readonly freeBytes: number; readonly totalBytes: number } | null
   /** Until the first certificate of the node's chain expires; null without TLS. */

@@ -89,7 +89,8 @@ const waitedForCall = (label: unknown, cause: ReportedReason, other: ReportedRea
 
 const diskTrouble: Rule = (cause, other) =>
   slowsDown(cause, other) ||
-  (onSameNode(cause, other) && isOneOf(other, cause.code, 'disk-slow', 'overloaded'))
+  (onSameNode(cause, other) &&
+    isOneOf(other, cause.code, 'disk-slow', 'thread-pool-blocked', 'overloaded'))
 
 const isOverdue = (reason: Reason, activity: string): boolean =>
   reason.code === 'progress-overdue' && reason.evidence?.['activity'] === activity
@@ -260,6 +261,8 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
     (slowsDown(cause, other) || (onSameNode(cause, other) && isOneOf(other, 'catching-up'))),
   'disk-stalled': diskTrouble,
   'disk-slow': diskTrouble,
+  'thread-pool-blocked': (cause, other) =>
+    onSameNode(cause, other) && isOneOf(other, 'backup-failed', 'progress-overdue'),
   'quorum-lost': (cause, other) =>
     (isOneOf(other, absences, lagging, cause.code) &&
       blamedBy(other).every((node) => blamedBy(cause).includes(node))) ||

@@ -69,6 +69,10 @@ export const eventCases = {
     { lossyLinks: [{ peer: 'n2', count: 4 }] },
     'Packets from n2 to n1 are being lost or delayed: the connection stalled 4 times within 30 s.',
   ],
+  'thread-pool-blocked': [
+    { threadPoolBlockedMs: 12_000 },
+    "All threads of libuv's pool on n1 have been busy for 12 s, so its snapshots and DNS lookups wait.",
+  ],
   'timer-failed': [
     happened({ kind: 'timer', partition: 'orders', name: 'bill', error: 'no card' }),
     'A timer of partition orders failed in the command bill, and will not fire again: no card.',

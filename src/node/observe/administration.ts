@@ -37,6 +37,7 @@ import type { ClusterWatchPorts } from './cluster-watch.js'
 import { diagnose } from './diagnostics.js'
 import type { DiskSpace } from '../common/disk-space.js'
 import { EventLoopLag } from './event-loop-lag.js'
+import { threadPoolTickMs, ThreadPoolWatch } from './thread-pool-watch.js'
 import { factsOf } from './facts.js'
 import type { PartitionVoters } from './facts.js'
 import type { Finding } from '../replicas/findings.js'
@@ -127,6 +128,7 @@ export class Administration {
   readonly #self: SelfWatch
   readonly #busiest: BusiestPartitions
   readonly #eventLoop = new EventLoopLag()
+  readonly #threadPool = new ThreadPoolWatch()
   readonly #lags = new ReplicaLags()
   readonly #links: LinkWatch
   readonly #disk: DiskSpace
@@ -210,6 +212,7 @@ export class Administration {
     await this.#self.start()
     this.#view.tasks.every('probe its peers', probeMs, () => this.probes.probeDue())
     this.#view.tasks.every('time its links', linkTickMs, () => this.#links.tick())
+    this.#view.tasks.every('time its thread pool', threadPoolTickMs, () => this.#threadPool.tick())
     if (admin === undefined && registry === undefined) return
     this.#eventLoop.start()
     this.#registry = registry ?? (await createRegistry())
@@ -364,6 +367,7 @@ export class Administration {
       riskyOptions: riskyOptions.filter((name) => this.#view.options[name]),
       unreachableClients: this.probes.facts(),
       lossyLinks: [...this.probes.lossyLinks(), ...this.#links.facts()],
+      threadPoolBlockedMs: this.#threadPool.blockedMs,
       disk: this.#disk.space,
       ...this.#self.facts(status.partitions, this.#disk.space),
       certificateMs: this.#certificateMs(),
