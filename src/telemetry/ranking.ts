@@ -305,7 +305,8 @@ export function rankReasons(
   const problems: { cause: ReportedReason; consequences: ReportedReason[] }[] = []
   // Thousands of partitions may each have a reason, but few reasons have a rule.
   const causes: typeof problems = []
-  const all = distinct([...withLossyNode(withoutLateProbes(reasons)), ...blockedNodes(reasons)])
+  const relevant = withoutSpaceAdvice(withoutLateProbes(reasons))
+  const all = distinct([...withLossyNode(relevant), ...blockedNodes(reasons)])
   for (const reason of ordered(all.flatMap((each) => checked(each, running)))) {
     const found = causes.find(({ cause }) => explains[cause.code]?.(cause, reason))
     if (found === undefined) {
@@ -336,6 +337,16 @@ const stalledNodes = (reasons: readonly ReportedReason[]): string[] =>
     .flatMap(({ evidence, toldBy }) =>
       Number(evidence?.['longestMs']) >= blockedMsMin ? toldBy : [],
     )
+
+/** A volume without inodes refuses files as a full one does, but more space would not help. */
+function withoutSpaceAdvice(reasons: readonly ReportedReason[]): readonly ReportedReason[] {
+  const withoutInodes = reasons.flatMap(({ code, subject, toldBy }) =>
+    code === 'resource-exhausted' && subject === 'inodes' ? toldBy : [],
+  )
+  return reasons.filter(
+    ({ code, toldBy }) => code !== 'database-space' || !withoutInodes.includes(toldBy),
+  )
+}
 
 /** A node that keeps stalling answers probes too late, and then its firewall is not to blame. */
 function withoutLateProbes(reasons: readonly ReportedReason[]): readonly ReportedReason[] {

@@ -163,3 +163,16 @@ test('the firewall is not blamed for probes that a stalling node answers too lat
   t.is(firstCode('note', 'h:1 timed out while connecting'), 'client-address-unreachable')
   t.is(firstCode('symptom', 'connect ECONNREFUSED'), 'client-address-unreachable')
 })
+
+test('a node without inodes is not told to free disk space', (t) => {
+  const problems = rankReasons([
+    told('n1', 'database-space', 'shop'),
+    told('n1', 'resource-exhausted', 'inodes'),
+    told('n2', 'database-space', 'shop'),
+  ])
+
+  t.deepEqual(
+    problems.map(({ cause }) => `${cause.toldBy} ${cause.code}`),
+    ['n2 database-space', 'n1 resource-exhausted'],
+  )
+})
