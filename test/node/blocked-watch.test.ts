@@ -2,7 +2,7 @@ import { test } from '../sim/world/virtual-test.js'
 import { setTimeout as pause } from 'node:timers/promises'
 
 import { splitApplicationSettings } from '../../src/config/application.js'
-import { BlockedWatch } from '../../src/node/standby/blocked-watch.js'
+import { BlockedWatch } from '../../src/cli/register/blocked-watch.js'
 
 function watchWith(blockedMsMax: number) {
   const application = { turns: true, waits: false, overdueMs: [] as number[] }
