@@ -106,6 +106,7 @@ export class Costs {
     await this.checkClosing(databases)
     const used = await this.#sample()
     await Promise.all(nodes.names.map((name) => nodes.restart(name)))
+    await this.#openOneDatabase()
     await rest()
     await this.checkClosing(databases)
     const fresh = await this.#sample()
@@ -120,6 +121,16 @@ export class Costs {
       if (count > level + spare)
         this.#fail(`a leak of ${kind}: ${count} are kept, and ${level} after a restart`)
     }
+  }
+
+  /** A node starts the periodic tasks of its databases when it opens the first one, and a crowd of tenants is not woken to converge. */
+  async #openOneDatabase(): Promise<void> {
+    const { tenants, traffic } = this.#operator
+    const tenant = tenants.all.find(({ isDatabase }) => isDatabase)
+    if (!tenants.isCrowded || tenant === undefined) return
+    await this.#operator.converge()
+    await using client = await traffic.connect()
+    await tenants.verify(client, tenant, false)
   }
 
   /** The lowest counts over a while: periodic work comes and goes, and a leak stays. */
