@@ -95,6 +95,9 @@ export class TcpPeerTransport implements PeerTransport {
     receivedBytes: (replica) => this.#peers.get(replica)?.receivedBytes ?? 0,
     ping: (replica) => this.#peers.get(replica)?.ping(),
   }
+  /** When the connections were last checked for silence, and when a long stall of this process last ended. */
+  #checkedMs = 0
+  #stalledMs = -Infinity
   #identity: PeerIdentity
   readonly #options: OptionsOf<'transport'>
   readonly #timers: Timers
@@ -250,7 +253,7 @@ export class TcpPeerTransport implements PeerTransport {
   call(address: string, request: ControlMap, limits: CallLimits): Promise<ControlMap> {
     const peer = [...this.#peers.values()].find(({ callAddress }) => callAddress === address)
     const calls = peer?.calls ?? null
-    if (calls !== null && limits.timeoutMs <= sharedCallMsMax)
+    if (calls !== null && limits.timeoutMs <= sharedCallMsMax && !this.#hasStalled())
       return calls.call(address, request, limits)
     const { credentials, timers, identity } = this.#context
     const secure = credentials?.dialOptions()
@@ -367,8 +370,22 @@ export class TcpPeerTransport implements PeerTransport {
     this.#onProblem(new ClustorError(error.code, message, { cause: error, fields: { from } }))
   }
 
+  /** Whether a peer may lately have closed its connections for this process's silence, which this process reads only later. */
+  #hasStalled(): boolean {
+    this.#noteStall()
+    return this.#timers.now() - this.#stalledMs < this.#options.peerSilenceMsMax
+  }
+
+  /** A peer gives up when its ping has had no answer for half of `peerSilenceMsMax`. */
+  #noteStall(): void {
+    const nowMs = this.#timers.now()
+    if (nowMs - this.#checkedMs > this.#options.peerSilenceMsMax / 2) this.#stalledMs = nowMs
+  }
+
   #scheduleSilenceCheck(): Timer {
+    this.#checkedMs = this.#timers.now()
     return this.#timers.after(this.#options.peerSilenceMsMax / silentChecksMax, () => {
+      this.#noteStall()
       for (const peer of this.#peers.values()) peer.checkSilence()
       this.#silenceCheck = this.#scheduleSilenceCheck()
     })
