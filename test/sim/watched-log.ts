@@ -21,6 +21,7 @@ import {
   copyOf,
   emptyContents,
   entriesOf,
+  keptFrames,
   lastIndexOf,
 } from '../support/log-contents.js'
 import type { LogContents } from '../support/log-contents.js'
@@ -134,7 +135,8 @@ export class WatchedLog implements ReplicaLog {
 
   submittedEntry(index: number): FrameBatch | undefined {
     const at = asIndex(index)
-    return this.#log.cached(at, at, 1) ?? this.#openEntry(at) ?? this.durableEntry(index)
+    const cached = this.#log.cached(at, at, 1)
+    return cached === null ? (this.#openEntry(at) ?? this.durableEntry(index)) : keptFrames(cached)
   }
 
   /** What the next process must find. */
@@ -165,10 +167,11 @@ export class WatchedLog implements ReplicaLog {
 
   persist(write: LogWrite, done: Done): void {
     this.#status = null
-    this.#open.push(write)
+    const promised = { ...write, frames: write.frames && keptFrames(write.frames) }
+    this.#open.push(promised)
     this.#queuedWrites += 1
     this.#log.persist(write, (error) => {
-      this.#completed(write, error)
+      this.#completed(promised, error)
       if (!this.#isDead) done(error)
     })
     this.#submitted()

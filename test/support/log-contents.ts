@@ -49,10 +49,14 @@ export function applyWrite(
   invariant(commitIndex <= lastIndexOf(contents), 'R3', { commitIndex })
 }
 
-/** One batch for each entry. Lent bytes are copied, as a disk does. */
+/** Frames that stay valid: lent bytes are copied, as a disk does. */
+export const keptFrames = (frames: FrameBatch): FrameBatch =>
+  isLent(frames.bytes) ? { ...frames, bytes: Buffer.from(frames.bytes) } : frames
+
+/** One batch for each entry. */
 export function entriesOf(frames: FrameBatch): FrameBatch[] {
   const { firstIndex, lastIndex } = frames.range
-  const kept = isLent(frames.bytes) ? { ...frames, bytes: Buffer.from(frames.bytes) } : frames
+  const kept = keptFrames(frames)
   const entries: FrameBatch[] = []
   for (let index = firstIndex; index <= lastIndex; index++) {
     entries.push(sliceBatch(kept, asIndex(index), 1))
