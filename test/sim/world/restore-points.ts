@@ -144,9 +144,9 @@ export class RestorePoints {
     const rows = (await this.#rowsOf(restored)).filter(
       ({ kind, now }) => kind !== 'settle' || now <= atMs,
     )
-    // It also runs a migration that the cluster ran only after that time.
-    const migratedAt = all.findIndex(({ kind }) => kind === 'migrate')
-    if (rows.at(-1)?.kind === 'migrate' && migratedAt >= rows.length) rows.pop()
+    // It also runs a migration that the cluster ran only after that time, or has yet to run.
+    const wasMigrated = all.slice(0, rows.length).some(({ kind }) => kind === 'migrate')
+    if (rows.at(-1)?.kind === 'migrate' && !wasMigrated) rows.pop()
     check(
       rows.length >= rowCount || excuses[typedPartition].test(restored.warnings),
       `${atFlag(atMs)} has ${rows.length} of ${rowCount} acknowledged rows: ${restored.warnings}`,
