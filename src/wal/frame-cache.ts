@@ -7,10 +7,6 @@ import type { FrameBatch } from './replica-log.js'
 /** What a cached batch costs beside its frames: its objects and the header of its buffer, about. */
 const batchOverheadBytes = 256
 
-/** What `release` leaves for subscribers that are slightly behind. Frames that stay much longer under load reach V8's old generation,
- *  where they hold their memory until a full collection. */
-const keptBytes = 2 * 1024 * 1024
-
 /** Frames of this size are worth a call of their own, so they are not copied to join their neighbours. */
 const unjoinedBytesMin = 128 * 1024
 
@@ -44,7 +40,7 @@ export class FrameCache {
   }
 
   /** Forgets the batches that end before an index, while more than `keptBytes` remain. */
-  release(firstNeeded: () => LogIndex): void {
+  release(firstNeeded: () => LogIndex, keptBytes: number): void {
     if (this.#bytes <= keptBytes) return
     const index = firstNeeded()
     for (let oldest = this.#batches[this.#head]; oldest !== undefined;) {

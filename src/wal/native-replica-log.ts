@@ -114,8 +114,8 @@ class NativeReplicaLog implements ReplicaLog {
     return this.#cache.get(firstIndex, lastIndex, bytesMax)
   }
 
-  releaseCached(firstNeeded: () => LogIndex): void {
-    this.#cache.release(firstNeeded)
+  releaseCached(firstNeeded: () => LogIndex, keptBytes: number): void {
+    this.#cache.release(firstNeeded, keptBytes)
   }
 
   async read(

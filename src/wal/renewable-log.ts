@@ -69,8 +69,8 @@ export class RenewableLog implements ReplicaLog {
     return this.#renewing === null ? this.#log.cached(firstIndex, lastIndex, bytesMax) : null
   }
 
-  releaseCached(firstNeeded: () => LogIndex): void {
-    if (this.#renewing === null) this.#log.releaseCached(firstNeeded)
+  releaseCached(firstNeeded: () => LogIndex, keptBytes: number): void {
+    if (this.#renewing === null) this.#log.releaseCached(firstNeeded, keptBytes)
   }
 
   async read(

@@ -81,8 +81,8 @@ export interface ReplicaLog {
    *  firstIndex is not in memory. Their bytes may be lent. */
   cached(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): FrameBatch | null
 
-  /** Lets go of cached frames before an index, apart from the newest 2 MiB. The index is asked for only when more is cached. */
-  releaseCached(firstNeeded: () => LogIndex): void
+  /** Lets go of cached frames before an index, apart from the newest `keptBytes`. The index is asked for only when more is cached. */
+  releaseCached(firstNeeded: () => LogIndex, keptBytes: number): void
 
   /** Frames from disk, verified, as many of firstIndex..lastIndex as fit bytesMax, at least one entry.
    *  @throws ERR_INDEX_COMPACTED below the first index; ERR_INDEX_OUT_OF_RANGE above the durable index;

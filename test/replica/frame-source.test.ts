@@ -72,3 +72,17 @@ test('a read of an entry that is being replaced waits for the new one', async (t
   bench.source.notifyDurable()
   t.deepEqual(await reading, ['new two'])
 })
+
+test('more applied frames stay in memory while there are subscribers', (t) => {
+  const bench = new Bench()
+  const kept: number[] = []
+  bench.log.releaseCached = (...[, keptBytes = 0]: [unknown?, number?]) => void kept.push(keptBytes)
+  const core = { status: () => t.fail('the log has not asked for an index') }
+
+  for (const subscriberCount of [0, 1, 0]) {
+    bench.source.subscriberCount = subscriberCount
+    bench.source.release(core)
+  }
+
+  t.deepEqual(kept, [128 << 10, 2 << 20, 128 << 10])
+})

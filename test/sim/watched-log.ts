@@ -215,8 +215,8 @@ export class WatchedLog implements ReplicaLog {
     return this.#log.payload(batch, position)
   }
 
-  releaseCached(firstNeeded: () => LogIndex): void {
-    this.#log.releaseCached(firstNeeded)
+  releaseCached(firstNeeded: () => LogIndex, keptBytes: number): void {
+    this.#log.releaseCached(firstNeeded, keptBytes)
   }
 
   cached(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): FrameBatch | null {

@@ -95,16 +95,16 @@ test('a view into a large buffer is copied, so that the buffer can be collected'
   t.deepEqual(get(cache, 1, 1), ['entry 1'])
 })
 
-test('a release keeps what is needed, and the newest 2 MiB', (t) => {
+test('a release keeps what is needed, and the newest bytes', (t) => {
   const cache = new FrameCache(16 << 20)
   for (let index = 1; index <= 10; index++) {
     cache.push(encodeFrames(asTerm(1), asIndex(index), entryKinds.normal, [Buffer.alloc(1 << 20)]))
   }
   const holds = (index: number) => cache.get(asIndex(index), asIndex(index), 1) !== null
 
-  cache.release(() => asIndex(4))
+  cache.release(() => asIndex(4), 2 << 20)
   t.deepEqual([3, 4].map(holds), [false, true])
 
-  cache.release(() => asIndex(11))
+  cache.release(() => asIndex(11), 2 << 20)
   t.deepEqual([8, 9].map(holds), [false, true])
 })

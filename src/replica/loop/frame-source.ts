@@ -9,8 +9,14 @@ import type { Core } from '../../raft/core.js'
 import type { FrameBatch, ReplicaLog } from '../../wal/replica-log.js'
 import type { ReadyExecutor } from './ready-executor.js'
 
+/** What stays cached although nothing needs it. Under load, more than `usual` reaches V8's old generation, where it holds its memory
+ *  until a full collection. That is worth it only for subscribers, who are often slightly behind. */
+const keptBytes = { usual: 128 * 1024, withSubscribers: 2 * 1024 * 1024 }
+
 /** Where the frames of this replica's entries are: in memory, with the writes that a full disk refused, or on disk. */
 export class FrameSource {
+  /** The subscriptions that are open. */
+  subscriberCount = 0
   readonly #log: ReplicaLog
   readonly #executor: ReadyExecutor
   #waiters: (() => void)[] = []
@@ -68,11 +74,13 @@ export class FrameSource {
 
   /** Lets go of the frames in memory that are durable, applied, and on every follower. */
   release(core: Pick<Core, 'status'>): void {
-    this.#log.releaseCached(() => {
+    const firstNeeded = (): LogIndex => {
       const { appliedIndex, progress } = core.status()
       const copied = progress.map(({ matchIndex }) => matchIndex)
       return asIndex(Math.min(this.#executor.readableIndex, appliedIndex, ...copied) + 1)
-    })
+    }
+    const { usual, withSubscribers } = keptBytes
+    this.#log.releaseCached(firstNeeded, this.subscriberCount > 0 ? withSubscribers : usual)
   }
 
   /** The durable index has moved. */

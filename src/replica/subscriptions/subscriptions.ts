@@ -34,7 +34,6 @@ export class Subscriptions {
   readonly contact: LeaderContact
   readonly #parts: SubscriptionParts
   readonly #feed: ChangeFeed
-  #openCount = 0
   #waitingCount = 0
   #nextCheckMs = 0
 
@@ -52,13 +51,13 @@ export class Subscriptions {
       showsGroupEnds: () => options.showsGroupEnds?.() ?? false,
       nextApplied: () => this.#nextApplied(),
       wake,
-      count: (change) => (this.#openCount += change),
+      count: (change) => (loop.source.subscriberCount += change),
       ended: () => loop.stopError,
     }
   }
 
   get openCount(): number {
-    return this.#openCount
+    return this.#parts.loop.source.subscriberCount
   }
 
   /** Whether a leader is known and was heard lately. */
