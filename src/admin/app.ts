@@ -36,12 +36,25 @@ const spareConnections = 64
 /** For the engine's routes, whose arguments must fit into a line of the audit log. */
 const bodyLimit = 64 * 1024
 
+/** The engine's routes have no schemas, and fastify's compilers for them are 250 modules that take 5 MiB. */
+const withoutSchemas = {
+  compilersFactory: { buildValidator: refuseSchema, buildSerializer: refuseSchema },
+}
+
+function refuseSchema(): never {
+  throw new TypeError('a route of the engine has a schema')
+}
+
 /** Puts the routes of the product and of the engine into one fastify application, behind one gate.
  *  @throws ERR_PACKAGE_MISSING without fastify. */
 export async function createApp(options: AppOptions, subject: AdminSubject): Promise<App> {
   const createFastify = await loadFastify()
   const entrance = new Entrance({ ...options, guard: subject.guard })
-  const app = createFastify({ routerOptions: { maxParamLength: 2048 } })
+  const isProduct = options.routes.length > 0
+  const app = createFastify({
+    routerOptions: { maxParamLength: 2048 },
+    ...(!isProduct && { schemaController: withoutSchemas }),
+  })
   const drain = new HttpDrain()
   app.addHook('onRequest', async (request, reply) => {
     // A node that is stopping is still alive, so probes are answered.
@@ -73,7 +86,6 @@ export async function createApp(options: AppOptions, subject: AdminSubject): Pro
       await routes(scope)
     })
   }
-  const isProduct = options.routes.length > 0
   const answers = new KeptAnswers()
   for (const route of ownRoutes(subject)) {
     const handle = route.method === 'get' ? limitRoute(route) : answers.around(route.handle)
