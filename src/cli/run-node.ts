@@ -9,8 +9,9 @@ import { isInternal } from '../node/common/partition-settings.js'
 import { mayPass } from '../node/replicas/stop-causes.js'
 import type { CommandContext } from './context.js'
 import { assertSelfTest } from './self-test.js'
+import { tuneServerHeap } from './server-heap.js'
 import { keepMemoryTrimmed } from './trim-memory.js'
-import { compileSooner, tuneServerHeap } from './v8-flags.js'
+import { compileSooner } from './v8-flags.js'
 import { openHostedNode, sayTroubles } from './hosted-node.js'
 
 /** How the node ends besides by a signal. */

@@ -2,13 +2,6 @@
  *  program that embeds it, and a flag that the process was started with stays. */
 import { setFlagsFromString } from 'node:v8'
 
-export function tuneServerHeap(): void {
-  // Dead Buffers count against the old generation's room to grow, and each time that is used up costs a full collection.
-  setUnlessGiven('--heap-growing-percent', '--heap-growing-percent=300')
-  // They stay until the young generation is full, so it keeps its present size. Its maximum cannot be set once V8 runs.
-  setUnlessGiven('semi-space', '--semi-space-growth-factor=1')
-}
-
 /** Most of a node's code runs once for each batch, so V8 would optimize it only after thousands of writes. */
 export function compileSooner(): void {
   // The V8 of Node.js 20. Later ones count calls instead, and print an error for this flag.
@@ -17,9 +10,14 @@ export function compileSooner(): void {
   }
 }
 
-function setUnlessGiven(name: string, flag: string): void {
+export function setUnlessGiven(name: string, flag: string): void {
+  if (maySet(name)) setFlagsFromString(flag)
+}
+
+/** @returns false if the process was started with a flag that contains this name. */
+export function maySet(name: string): boolean {
   // Bun has another engine, and throws.
-  if ('bun' in process.versions) return
+  if ('bun' in process.versions) return false
   const given = [...process.execArgv, process.env['NODE_OPTIONS'] ?? ''].join(' ')
-  if (!given.replaceAll('_', '-').includes(name)) setFlagsFromString(flag)
+  return !given.replaceAll('_', '-').includes(name)
 }
