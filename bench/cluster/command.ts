@@ -23,6 +23,7 @@ interface ClusterFlags extends BenchFlags, EncryptionFlags {
   readonly clients: readonly number[]
   readonly rate?: readonly number[]
   readonly seconds: number
+  readonly idle?: number
   readonly warmUp: number
   readonly connections: number
   readonly durability: Options['durability']
@@ -46,6 +47,7 @@ export function addBenchCluster(bench: Command, context: CommandContext): void {
     )
     .option('--rate <counts>', 'open loop: requests per second, comma-separated', readPositives)
     .option('--seconds <count>', 'measured seconds of a slice', readPositive, 1)
+    .option('--idle <seconds>', 'time without load before the warm-up', readPositive)
     .option('--warm-up <seconds>', 'load before the first slice', readPositive, 15)
     .option('--connections <count>', 'connections of the loading process', readPositive, 4)
     .addOption(
@@ -70,6 +72,7 @@ export function addBenchCluster(bench: Command, context: CommandContext): void {
         payloadBytes: flags.payload,
         rounds: flags.rounds,
         seconds: flags.seconds,
+        idleSeconds: flags.idle ?? 0,
         warmUpSeconds: flags.warmUp,
         connections: flags.connections,
         node: { durability, ledger, keysFile, tls: flags.tls === true },

@@ -1,5 +1,6 @@
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import type { RunContext } from '../flags.js'
 import { makeWorkDirectory } from '../work-directory.js'
 import { defaultKeyCount } from './clustor.js'
@@ -24,6 +25,8 @@ export interface ClusterBench extends RunContext {
   readonly rounds: number
   /** Measured time of each slice. */
   readonly seconds: number
+  /** The new nodes get no load for this long, during which V8 shrinks their heaps. */
+  readonly idleSeconds: number
   /** clustor runs each load for this long first, so that V8 has compiled its code. */
   readonly warmUpSeconds: number
   readonly connections: number
@@ -41,6 +44,7 @@ export interface ClusterReport {
     readonly payloadBytes: number
     readonly rounds: number
     readonly seconds: number
+    readonly idleSeconds: number
     readonly warmUpSeconds: number
     readonly connections: number
     readonly nodeFlags: readonly string[]
@@ -68,8 +72,9 @@ export async function benchCluster(bench: ClusterBench): Promise<ClusterReport> 
       ...(await measureInSlices(remote, directory, bench)),
       ...(await measureInSlices(steady.filter(isEmbedded), directory, bench)),
     ]
-    const { payloadBytes, rounds, seconds, warmUpSeconds, connections, node, host } = bench
-    const load = { payloadBytes, rounds, seconds, warmUpSeconds, connections }
+    const { payloadBytes, rounds, seconds, idleSeconds, warmUpSeconds, connections } = bench
+    const load = { payloadBytes, rounds, seconds, idleSeconds, warmUpSeconds, connections }
+    const { node, host } = bench
     return {
       benchmark: 'cluster',
       machine: describeMachine(directory),
@@ -133,7 +138,10 @@ async function measureInSlices(
         const system = running.get(name) ?? (await start(name, load, parent, bench))
         running.set(name, system)
         systems.push(system)
-        await warmUp(system, load, name === 'etcd' ? 1 : bench.warmUpSeconds, bench)
+      }
+      if (load === loads[0]) await idle(bench)
+      for (const system of systems) {
+        await warmUp(system, load, system.name === 'etcd' ? 1 : bench.warmUpSeconds, bench)
       }
       for (const point of pointsOf(load, bench)) {
         for (let round = 0; round < bench.rounds; round += 1) {
@@ -163,6 +171,12 @@ function start(
   const { node, host, connections, signal } = bench
   const own = { name, embedded: isEmbedded(load), directory: join(parent, name) }
   return startSystem({ ...own, node, host, connections, keyCount: keyCountOf(bench) }, signal)
+}
+
+async function idle({ idleSeconds, signal, onProgress }: ClusterBench): Promise<void> {
+  if (idleSeconds === 0) return
+  onProgress(`idling for ${idleSeconds} s`)
+  await delay(idleSeconds * 1000, undefined, { signal })
 }
 
 /** Code that runs once for each entry is compiled soonest under many clients, and code that runs once for each batch under one. */
