@@ -29,6 +29,7 @@ enum class PlantedBug : uint8_t {
   kSkipJournalHeaderSync,
   kSkipNewPagesSync,
   kSkipCommitSync,
+  kSkipChunkTag,  // A chunk of an encrypted block is returned without a look at its tag.
 };
 
 #ifdef CLUSTOR_PLANTED_BUGS

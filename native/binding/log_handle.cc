@@ -18,6 +18,8 @@ StatusOr<std::shared_ptr<LogHandle>> LogHandle::Create(Napi::Env env, Napi::Func
 
 Status LogHandle::OpenLog(LogOptions options, LogHost host) {
   host_ = std::move(host);
+  // What a simulated log reads must not depend on a cache that it shares with other simulations.
+  options.tags_chunks = host_.pool != nullptr;
   env_ = std::make_unique<ClosingEnv>(host_.env.get());
   StatusOr<std::unique_ptr<Log>> log =
       Log::Open(env_.get(), std::move(options), host_.pool.get(), &completions_);

@@ -53,10 +53,11 @@ bool ResolveEvp(SymbolLookup lookup, void* library, EvpFunctions* functions) {
   };
   const bool all =
       get("EVP_sha256", &f->sha256) && get("EVP_aes_256_gcm", &f->aes_256_gcm) &&
-      get("EVP_MD_CTX_new", &f->digest_new) && get("EVP_MD_CTX_free", &f->digest_free) &&
-      get("EVP_MD_CTX_copy_ex", &f->digest_copy) && get("EVP_DigestInit_ex", &f->digest_init) &&
-      get("EVP_DigestUpdate", &f->digest_update) && get("EVP_DigestFinal_ex", &f->digest_final) &&
-      get("EVP_CIPHER_CTX_new", &f->cipher_new) && get("EVP_CIPHER_CTX_free", &f->cipher_free) &&
+      get("EVP_aes_256_ctr", &f->aes_256_ctr) && get("EVP_MD_CTX_new", &f->digest_new) &&
+      get("EVP_MD_CTX_free", &f->digest_free) && get("EVP_MD_CTX_copy_ex", &f->digest_copy) &&
+      get("EVP_DigestInit_ex", &f->digest_init) && get("EVP_DigestUpdate", &f->digest_update) &&
+      get("EVP_DigestFinal_ex", &f->digest_final) && get("EVP_CIPHER_CTX_new", &f->cipher_new) &&
+      get("EVP_CIPHER_CTX_free", &f->cipher_free) &&
       get("EVP_CIPHER_CTX_ctrl", &f->cipher_control) &&
       get("EVP_EncryptInit_ex", &f->encrypt_init) && get("EVP_EncryptUpdate", &f->encrypt_update) &&
       get("EVP_EncryptFinal_ex", &f->encrypt_final) &&

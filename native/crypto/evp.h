@@ -18,6 +18,7 @@ struct EvpCipherContext;
 struct EvpFunctions {
   const EvpDigest* (*sha256)();
   const EvpCipher* (*aes_256_gcm)();
+  const EvpCipher* (*aes_256_ctr)();
   EvpDigestContext* (*digest_new)();
   void (*digest_free)(EvpDigestContext*);
   int (*digest_copy)(EvpDigestContext* to, const EvpDigestContext* from);

@@ -65,7 +65,7 @@ if(CMAKE_SYSTEM_NAME STREQUAL "Linux")
 endif()
 
 # The tamper matrix (docs/reference/tamper.md), likewise.
-add_library(clustor_tamper STATIC tamper.cc tamper_layout.cc tamper_world.cc)
+add_library(clustor_tamper STATIC tamper.cc tamper_layout.cc tamper_open_log.cc tamper_world.cc)
 target_link_libraries(clustor_tamper PUBLIC clustor_crash_images)
 target_precompile_headers(clustor_tamper REUSE_FROM clustor_test_support)
 add_executable(tamper tamper_main.cc)

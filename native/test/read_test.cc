@@ -11,6 +11,7 @@
 #include "os/env_wrapper.h"
 #include "wal/format/block_chunks.h"
 #include "wal/format/frame_reader.h"
+#include "wal/read/chunk_tag_cache.h"
 #include "wal/read/resume_cache.h"
 
 namespace clustor::test {
@@ -89,12 +90,15 @@ std::vector<LogOptions> UnencryptedForms() {
   return forms;
 }
 
+std::vector<LogOptions> EncryptedForms() {
+  std::vector<LogOptions> forms = UnencryptedForms();
+  for (LogOptions& options : forms) options.keys = RingOf({1});
+  return forms;
+}
+
 std::vector<LogOptions> AllForms() {
   std::vector<LogOptions> forms = UnencryptedForms();
-  for (LogOptions options : UnencryptedForms()) {
-    options.keys = RingOf({1});
-    forms.push_back(options);
-  }
+  for (const LogOptions& options : EncryptedForms()) forms.push_back(options);
   return forms;
 }
 
@@ -136,6 +140,11 @@ StatusCode ReplayCode(Log* log, uint64_t bytes_max) {
 
 FrameCursor CursorOf(size_t bytes, uint64_t file_offset) {
   return {std::make_shared<VerifiedFrames>(VerifiedFrames{Slab(bytes), {}, file_offset}), 0};
+}
+
+std::shared_ptr<const ChunkTags> TagsOf(const FrameBatch& batch) {
+  return ChunkTags::Create({.entry_count = kEntryCount, .first_index = 1}, batch.bytes.span())
+      .value();
 }
 
 bool HasFrames(const std::optional<FrameCursor>& cursor) { return cursor && cursor->frames; }
@@ -190,7 +199,8 @@ class RandomHistory {
 
   void Read(uint64_t* next) {
     if (*next < start_ || *next >= next_index() || random_() % 6 == 0) *next = AnyIndex();
-    const uint64_t last_index = std::min(*next + random_() % 70, next_index() - 1);
+    const uint64_t last_index =
+        std::min(*next + random_() % (random_() % 2 == 0 ? 4 : 70), next_index() - 1);
     const uint64_t bytes_max = random_() % 150'000;
     std::vector<std::byte> memory(random_() % 200'000);
     const StatusOr<FrameRead> read = log_.log->Read(*next, last_index, bytes_max, memory);
@@ -245,6 +255,104 @@ TEST(Read, OneEntryOfAnUnencryptedBlockCostsOneChunkAlsoAfterARestart) {
       }
       CHECK(log.Open());
     }
+  }
+}
+
+TEST(Read, OneEntryOfAnEncryptedBlockCostsOneChunkAfterTheFirst) {
+  std::vector<Entry> entries = NumberedEntries();
+  // Chunks then begin at various offsets within an AES block.
+  for (size_t at = 0; at < entries.size(); ++at)
+    entries[at].payload.resize(kPayloadBytes - at % 17);
+  for (const LogOptions& options : EncryptedForms()) {
+    CountedLog log(options);
+    CHECK(log.Open());
+    CHECK_OK(log.fixture.Append(entries));
+    CHECK(Agrees(log.fixture.log->Read(kEntryCount, kEntryCount, 1), kEntryCount, entries));
+    for (uint64_t index = kEntryCount; index > 0; --index) {
+      log.env.bytes_read = 0;
+      CHECK(Agrees(log.fixture.log->Read(index, index, 1), index, entries));
+      CHECK(log.env.bytes_read < kSegmentHeaderBytes + kChunkBytesMin + 2 * kFrameBytes);
+    }
+    const StatusOr<FrameRead> several = log.fixture.log->Read(20, 120, 1 << 20);
+    CHECK(Agrees(several, 20, entries) && several->range.last_index == 120);
+  }
+}
+
+TEST(Read, OnlyAShortReadInsideAnEncryptedBlockMakesTags) {
+  LogFixture log(EncryptedForms()[0]);
+  CHECK(log.Open());
+  CHECK_OK(log.Append(NumberedEntries()));
+
+  CHECK_EQ(ReplayCode(log.log.get(), 3 * kFrameBytes), StatusCode::kOk);
+  CHECK_OK(log.log->Read(1, 1, 1).status());
+  CHECK_OK(log.log->Read(9, kEntryCount, 1 << 20).status());
+  CHECK_EQ(ChunkTagCache::OfProcess()->bytes(), 0u);
+  CHECK_OK(log.log->Read(9, 9, 1).status());
+  CHECK(ChunkTagCache::OfProcess()->bytes() > 0);
+  log.Close();
+  CHECK_EQ(ChunkTagCache::OfProcess()->bytes(), 0u);
+}
+
+TEST(Read, ALongReadContinuesAShortOneInAnEncryptedBlock) {
+  const std::vector<Entry> entries = NumberedEntries();
+  LogFixture log(EncryptedForms()[0]);
+  CHECK(log.Open());
+  CHECK_OK(log.Append(entries));
+  CHECK_OK(log.log->Read(200, 200, 1).status());
+  CHECK_OK(log.log->Read(9, 9, 1).status());
+
+  const StatusOr<FrameRead> rest = log.log->Read(10, kEntryCount, 1 << 20);
+
+  CHECK(Agrees(rest, 10, entries) && rest->range.last_index == kEntryCount);
+}
+
+TEST(Read, ADamagedEncryptedBlockGetsNoTags) {
+  LogFixture log(EncryptedForms()[0]);
+  CHECK(log.Open());
+  CHECK_OK(log.Append(NumberedEntries()));
+  log.FlipBit(log.SegmentPath(1), kFirstBlockOffset + 200 * kFrameBytes);
+
+  CHECK_EQ(log.log->Read(9, 9, 1).status().code(), StatusCode::kLogCorrupt);
+  CHECK_EQ(ChunkTagCache::OfProcess()->bytes(), 0u);
+}
+
+TEST(Read, ChunksNeedTheKeyOfTheCurrentRing) {
+  const std::vector<Entry> entries = NumberedEntries();
+  LogFixture log(EncryptedForms()[0]);
+  CHECK(log.Open());
+  CHECK_OK(log.Append(entries));
+  CHECK_OK(log.log->Read(200, 200, 1).status());
+  CHECK_OK(log.log->SetKeys(RingOf({1, 2})));
+  CHECK_OK(log.Append(entries));
+  CHECK(Agrees(log.log->Read(100, 100, 1), 100, entries));
+
+  auto wrong = std::make_shared<KeyRing>();
+  wrong->AddDek(1, KeyOf(7));
+  wrong->AddDek(2, KeyOf(2));
+  wrong->SetActive(2, 0);
+  CHECK_OK(log.log->SetKeys(wrong));
+
+  CHECK_EQ(log.log->Read(50, 50, 1).status().code(), StatusCode::kKeyWrong);
+}
+
+TEST(Read, TheTagsOfARemovedSegmentGiveWayToNewOnes) {
+  const std::vector<Entry> entries = NumberedEntries();
+  LogFixture log(EncryptedForms()[0]);
+  CHECK(log.Open());
+  CHECK_OK(log.Append(entries));
+  CHECK_OK(log.log->Read(200, 200, 1).status());
+  const uint64_t block_tag_bytes = ChunkTagCache::OfProcess()->bytes();
+
+  // From the second round on, the segments are recycled files.
+  for (uint64_t start = kEntryCount + 1; start < 4 * kEntryCount; start += kEntryCount) {
+    log.log->EndSegment();
+    CHECK_OK(log.Append(entries));
+    CHECK_OK(log.log->TruncatePrefix(start));
+    CHECK_EQ(log.log->Read(start - 9, start - 9, 1).status().code(), StatusCode::kIndexCompacted);
+    for (const uint64_t index : {start + 200, start + 100}) {
+      CHECK(Agrees(log.log->Read(index, index, 1), index, entries, start));
+    }
+    CHECK_EQ(ChunkTagCache::OfProcess()->bytes(), block_tag_bytes);
   }
 }
 
@@ -348,6 +456,57 @@ TEST(ReadThreads, ShareTheKeptFrames) {
 
   CHECK_EQ(failures.load(), 0);
   CHECK_EQ(ResumeCache::OfProcess()->bytes(), 0u);
+}
+
+TEST(ReadThreads, ShareTheTagsOfABlock) {
+  const std::vector<Entry> entries = NumberedEntries();
+  LogFixture log(EncryptedForms()[0]);
+  CHECK(log.Open());
+  CHECK_OK(log.Append(entries));
+  std::atomic<int> failures{0};
+
+  std::vector<std::thread> threads;
+  for (int reader = 0; reader < 4; ++reader) {
+    threads.emplace_back([&] {
+      for (uint64_t index = kEntryCount; index > 0; index -= 5) {
+        if (!Agrees(log.log->Read(index, index, 1), index, entries)) ++failures;
+      }
+    });
+  }
+  for (std::thread& thread : threads) thread.join();
+
+  CHECK_EQ(failures.load(), 0);
+}
+
+TEST(ChunkTags, DifferForEqualChunksOfOneBlockAndOfTwo) {
+  FrameBatch batch = BatchOf(1, NumberedEntries());
+  for (uint64_t frame = 1; frame < kEntryCount; ++frame) {
+    std::copy_n(batch.bytes.data(), kFrameBytes, batch.bytes.data() + frame * kFrameBytes);
+  }
+  const std::shared_ptr<const ChunkTags> tags = TagsOf(batch);
+  const std::span<const TaggedChunk> chunks = tags->chunks();
+  const auto plaintext =
+      batch.bytes.span().subspan(chunks[1].begin, chunks[1].end - chunks[1].begin);
+
+  CHECK(tags->Verifies(chunks[1], plaintext).value());
+  CHECK(tags->Verifies(chunks[2], plaintext).value());
+  CHECK(chunks[1].tag != chunks[2].tag);
+  CHECK(!TagsOf(batch)->Verifies(chunks[1], plaintext).value());
+}
+
+TEST(ChunkTagCache, DropsTheLeastRecentlyUsedTagsBeyondItsLimit) {
+  const std::shared_ptr<const ChunkTags> tags = TagsOf(BatchOf(1, NumberedEntries()));
+  const uint64_t bytes_max = 5 * tags->memory_bytes();
+  ChunkTagCache cache(bytes_max);
+
+  for (uint64_t offset = 1; offset <= 20; ++offset) {
+    cache.Put({.offset = offset}, tags);
+    CHECK(cache.Find({.offset = 1}) != nullptr);
+    CHECK(cache.bytes() <= bytes_max);
+  }
+
+  CHECK(cache.Find({.offset = 20}) != nullptr);
+  CHECK(cache.Find({.offset = 2}) == nullptr);
 }
 
 TEST(ResumeCache, DropsTheOldestFramesBeyondItsLimits) {

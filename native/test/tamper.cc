@@ -11,6 +11,7 @@
 #include "fault_env.h"
 #include "log_fixture.h"
 #include "tamper_layout.h"
+#include "tamper_open_log.h"
 #include "tamper_world.h"
 
 namespace clustor::test {
@@ -116,26 +117,7 @@ void Matrix::Try(const std::string& file, const std::string& part, const std::st
   change(&files);
   if (adversary_ == Adversary::kForger) ForgeChecksums(&files);
   const std::string who = adversary_ == Adversary::kForger ? "forger" : "accident";
-  TamperRow& row = result_->rows[{who, file, part, action}];
-  ++result_->cases;
-  switch (Judge(files)) {
-    case TamperOutcome::kRefused:
-      ++row.refused;
-      break;
-    case TamperOutcome::kHarmless:
-      ++row.harmless;
-      break;
-    case TamperOutcome::kAnchored:
-      ++row.anchored;
-      break;
-    case TamperOutcome::kUndetected:
-      ++row.undetected;
-      ++result_->undetected;
-      if (result_->failures.size() < kFailuresKept) {
-        result_->failures.push_back(who + ": " + action + " " + part + " of " + file);
-      }
-      break;
-  }
+  Count({who, file, part, action}, Judge(files), result_);
 }
 
 void Matrix::TryRegion(const std::string& path, const std::string& file, const Region& region) {
@@ -389,12 +371,41 @@ std::string Ending(const TamperRow& row) {
 
 }  // namespace
 
+void Count(const TamperKey& key, TamperOutcome outcome, TamperResult* result) {
+  TamperRow& row = result->rows[key];
+  ++result->cases;
+  switch (outcome) {
+    case TamperOutcome::kRefused:
+      ++row.refused;
+      break;
+    case TamperOutcome::kHarmless:
+      ++row.harmless;
+      break;
+    case TamperOutcome::kAnchored:
+      ++row.anchored;
+      break;
+    case TamperOutcome::kUndetected:
+      ++row.undetected;
+      ++result->undetected;
+      if (result->failures.size() < kFailuresKept) {
+        const auto& [who, file, part, action] = key;
+        result->failures.push_back(who + ": " + action + " " + part + " of " + file);
+      }
+      break;
+  }
+}
+
+void TamperWithClosedLogs(TamperResult* result) {
+  const TamperWorld plain = MakeTamperWorld(Protection::kPlain);
+  Matrix(plain, Adversary::kAccident, result).Run();
+  const TamperWorld sealed = MakeTamperWorld(Protection::kSealed);
+  Matrix(sealed, Adversary::kForger, result).Run();
+}
+
 TamperResult RunTamper() {
   TamperResult result;
-  const TamperWorld plain = MakeTamperWorld(Protection::kPlain);
-  Matrix(plain, Adversary::kAccident, &result).Run();
-  const TamperWorld sealed = MakeTamperWorld(Protection::kSealed);
-  Matrix(sealed, Adversary::kForger, &result).Run();
+  TamperWithClosedLogs(&result);
+  TamperWithOpenLogs(&result);
   return result;
 }
 

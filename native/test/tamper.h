@@ -1,5 +1,5 @@
 // The tamper matrix: what can be done to the files of a log, by accident or on purpose, and whether
-// opening it notices (docs/reference/tamper.md).
+// opening or reading it notices (docs/reference/tamper.md).
 #pragma once
 
 #include <cstdint>
@@ -35,6 +35,10 @@ struct TamperResult {
   std::vector<std::string> failures;  // The first ten undetected cases.
 };
 
+void Count(const TamperKey& key, TamperOutcome outcome, TamperResult* result);
+
+void TamperWithClosedLogs(TamperResult* result);
+// Closed logs and open ones.
 TamperResult RunTamper();
 // The text of tamper_matrix.md.
 std::string TamperMarkdown(const TamperResult& result);

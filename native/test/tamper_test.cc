@@ -6,6 +6,7 @@
 
 #include "base/planted_bug.h"
 #include "check.h"
+#include "tamper_open_log.h"
 
 namespace clustor::test {
 
@@ -30,8 +31,18 @@ TEST(Tamper, IsDetectedOrHarmlessInEveryCase) {
 // lengths, blocks of another log pass.
 TEST(Tamper, FindsAChecksumThatCancelsOut) {
   if (kStride > 1) return;
+  TamperResult result;
   planted_bug.store(PlantedBug::kLengthChecksum, std::memory_order_relaxed);
-  const TamperResult result = RunTamper();
+  TamperWithClosedLogs(&result);
+  planted_bug.store(PlantedBug::kNone, std::memory_order_relaxed);
+
+  CHECK(result.undetected > 0);
+}
+
+TEST(Tamper, FindsAChunkThatIsNotAuthenticated) {
+  TamperResult result;
+  planted_bug.store(PlantedBug::kSkipChunkTag, std::memory_order_relaxed);
+  TamperWithOpenLogs(&result);
   planted_bug.store(PlantedBug::kNone, std::memory_order_relaxed);
 
   CHECK(result.undetected > 0);

@@ -146,7 +146,8 @@ Status Log::Impl::Open() {
   committer_ =
       std::make_unique<Committer>(env_, paths_, options_, std::move(*pattern), threads, sink_);
   reader_.emplace(env_, paths_, *committer_->catalog(), committer_->keys(),
-                  ResumeCache::OfProcess());
+                  ResumeCache::OfProcess(),
+                  options_.tags_chunks ? ChunkTagCache::OfProcess() : nullptr);
   // From here on the committer alone holds the keys, and lets them go when they change.
   options_.keys.reset();
   RETURN_IF_ERROR(Repair(&*scan));

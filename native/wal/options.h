@@ -107,6 +107,8 @@ struct LogOptions {
   // segment_bytes_max. The ledger begins with a quarter of it and doubles too. A multiple of 4096
   // from 64 KiB on, or 0: all files have their full size.
   uint64_t segment_bytes_first = 0;
+  // Whether short reads of an encrypted block fetch only their chunks (wal/read/chunk_tags.h).
+  bool tags_chunks = true;
   uint32_t sync_stall_ms = 1000;  // LogStats::sync_stalls counts syncs that took longer.
 };
 

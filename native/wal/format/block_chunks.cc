@@ -6,18 +6,18 @@
 
 namespace clustor {
 
-void ChunkChecksummer::Split(const BlockHeader& header, const Pieces& frames) {
+std::vector<BlockChunk> SplitIntoChunks(const BlockHeader& header, const Pieces& frames) {
   const uint64_t end = kBlockHeaderBytes + frames.bytes();
-  if (header.IsEncrypted() || header.entry_count < 2 || end <= kChunkBytesMin) return;
-  chunks_.push_back({.first_index = header.first_index});
+  if (header.entry_count < 2 || end <= kChunkBytesMin) return {};
+  std::vector<BlockChunk> chunks = {{.first_index = header.first_index}};
   uint64_t position = kBlockHeaderBytes;
   uint64_t index = header.first_index;
   for (std::span<const std::byte> rest : frames.spans()) {
     while (rest.size() >= kFrameHeaderBytes) {
       const bool is_entry = (Load16(rest.data() + 2) & kFrameFlagState) == 0;
-      if (is_entry && position - chunks_.back().begin >= kChunkBytesMin) {
-        chunks_.back().end = static_cast<uint32_t>(position);
-        chunks_.push_back({.first_index = index, .begin = static_cast<uint32_t>(position)});
+      if (is_entry && position - chunks.back().begin >= kChunkBytesMin) {
+        chunks.back().end = static_cast<uint32_t>(position);
+        chunks.push_back({.first_index = index, .begin = static_cast<uint32_t>(position)});
       }
       const uint64_t claimed_bytes =
           kFrameHeaderBytes + uint64_t{Load32(rest.data() + 4)} + Load32(rest.data() + 8);
@@ -27,8 +27,13 @@ void ChunkChecksummer::Split(const BlockHeader& header, const Pieces& frames) {
       if (is_entry) ++index;
     }
   }
-  chunks_.back().end = static_cast<uint32_t>(end);
-  if (chunks_.size() == 1) chunks_.clear();
+  chunks.back().end = static_cast<uint32_t>(end);
+  if (chunks.size() == 1) chunks.clear();
+  return chunks;
+}
+
+void ChunkChecksummer::Split(const BlockHeader& header, const Pieces& frames) {
+  if (!header.IsEncrypted()) chunks_ = SplitIntoChunks(header, frames);
 }
 
 void ChunkChecksummer::Add(std::span<const std::byte> bytes) {

@@ -2,8 +2,8 @@
 //
 // A chunk ends where a frame ends. It records the state of the block's checksum at its start and
 // the value at its end, so verifying a chunk repeats that part of the block's checksum. Both are
-// taken when the block is written, or verified as a whole by recovery. An encrypted block has no
-// chunks, because its authentication tag covers all of it.
+// taken when the block is written, or verified as a whole by recovery. The chunks of an encrypted
+// block need authentication tags instead (wal/read/chunk_tags.h).
 #pragma once
 
 #include <array>
@@ -34,11 +34,14 @@ struct BlockChunk {
   uint32_t read_offset() const { return begin - begin % CrcLanes::kBytes; }
 };
 
+// Chooses the chunks of a block, without their checksums; none if it is read whole. Safe on frames
+// that have not been verified. No frame may span two pieces.
+std::vector<BlockChunk> SplitIntoChunks(const BlockHeader& header, const Pieces& frames);
+
 // Computes the checksum of a block, and its chunks on the way.
 class ChunkChecksummer {
  public:
-  // Chooses the chunks. Safe on frames that have not been verified. No frame may span two pieces.
-  // REQUIRES: nothing was added.
+  // Chooses the chunks, unless the block is encrypted. REQUIRES: nothing was added.
   void Split(const BlockHeader& header, const Pieces& frames);
   void Add(std::span<const std::byte> bytes);
   uint32_t Value() const { return checksummer_.Value(); }

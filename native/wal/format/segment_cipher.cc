@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "crypto/block_iv.h"
+#include "crypto/gcm_part.h"
 
 namespace clustor {
 
@@ -117,6 +118,17 @@ StatusOr<bool> SegmentCipher::Open(const BlockHeader& header, std::span<const st
   GcmTag tag;
   std::memcpy(tag.data(), stored.data() + header.plaintext_bytes, tag.size());
   return block_cipher_->Open(*iv, aad_, stored.first(header.plaintext_bytes), tag, plaintext);
+}
+
+Status SegmentCipher::DecryptPart(const BlockHeader& header, uint32_t offset,
+                                  std::span<std::byte> bytes) {
+  const StatusOr<GcmIv> iv = BlockIv(&hash_, dek_epoch_, segment_seq_, header.first_crypto_counter);
+  if (!iv.ok()) return iv.status();
+  StatusOr<Sha256Digest> key = BlockKey(*keys_->Dek(dek_epoch_), dek_epoch_, header.key_salt);
+  if (!key.ok()) return key.status();
+  const Status decrypted = DecryptGcmPart(*key, *iv, offset, bytes);
+  ZeroSecret(*key);
+  return decrypted;
 }
 
 namespace {

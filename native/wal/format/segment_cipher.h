@@ -38,6 +38,10 @@ class SegmentCipher {
   StatusOr<bool> Open(const BlockHeader& header, std::span<const std::byte> encoded,
                       std::span<const std::byte> stored, std::span<std::byte> plaintext);
 
+  // Decrypts in place the bytes at `offset` of a block's ciphertext. Nothing is authenticated: the
+  // caller must do that before it uses them. Errors: kCryptoUnavailable, kOutOfMemory.
+  Status DecryptPart(const BlockHeader& header, uint32_t offset, std::span<std::byte> bytes);
+
  private:
   // u8 1, then the fields of the segment header, then the block header.
   static constexpr size_t kAadBytes = 1 + kSegmentFieldBytes + kBlockHeaderBytes;

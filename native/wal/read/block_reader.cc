@@ -89,6 +89,17 @@ StatusOr<const char*> BlockOpener::OpenInto(BlockView* block, std::span<std::byt
   return Decode(block->plaintext, &block->frames);
 }
 
+StatusOr<const char*> BlockOpener::OpenChunk(const ChunkTags& tags, const TaggedChunk& chunk,
+                                             std::span<std::byte> bytes,
+                                             std::span<const std::byte>* frames) {
+  RETURN_IF_ERROR(cipher_->DecryptPart(tags.header(), chunk.begin, bytes));
+  const StatusOr<bool> holds = tags.Verifies(chunk, bytes);
+  if (holds.ok() && *holds) return Decode(bytes, frames);
+  ZeroSecret(bytes);
+  if (!holds.ok()) return holds.status();
+  return "a part of an encrypted block has changed since it was authenticated";
+}
+
 StatusOr<const char*> BlockOpener::Decrypt(BlockView* block, std::span<std::byte> plaintext) {
   const StatusOr<bool> holds =
       cipher_->Open(block->header, block->stored.first(kBlockHeaderBytes), block->body, plaintext);

@@ -17,6 +17,7 @@
 #include "wal/format/format.h"
 #include "wal/format/segment_cipher.h"
 #include "wal/format/stored_frames.h"
+#include "wal/read/chunk_tags.h"
 
 namespace clustor {
 
@@ -56,6 +57,9 @@ class BlockOpener {
   StatusOr<const char*> Open(BlockView* block);
   // As Open, but decrypts into `plaintext`, which may be the memory of block->body.
   StatusOr<const char*> OpenInto(BlockView* block, std::span<std::byte> plaintext);
+  // The same for the ciphertext of one chunk, which is decrypted in place. REQUIRES: a cipher.
+  StatusOr<const char*> OpenChunk(const ChunkTags& tags, const TaggedChunk& chunk,
+                                  std::span<std::byte> bytes, std::span<const std::byte>* frames);
   // The same for stored frames that are not encrypted.
   StatusOr<const char*> Decode(std::span<const std::byte> stored,
                                std::span<const std::byte>* frames) {

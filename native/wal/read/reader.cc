@@ -1,6 +1,7 @@
 #include "wal/read/reader.h"
 
 #include <algorithm>
+#include <memory>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -16,22 +17,42 @@ namespace {
 // So much is read at once, and is still in the processor's cache when it is verified.
 constexpr size_t kDirectBytesMax = 256 << 10;
 
+// Whether a step wants so little of its encrypted block that chunks cost less than the whole.
+bool IsShort(const ReadStep& step, const BlockHeader& header) {
+  return step.last_index - step.first_index < header.entry_count / 2;
+}
+
+// The chunks from the one that holds the entry on.
+template <typename Chunk>
+std::span<const Chunk> ChunksFrom(std::span<const Chunk> chunks, uint64_t index) {
+  while (chunks.size() > 1 && chunks[1].first_index <= index) chunks = chunks.subspan(1);
+  return chunks;
+}
+
 // Carries out one read.
 class EntryReader {
  public:
-  EntryReader(const void* log, const Catalog& catalog, ResumeCache* cache, StepReader* blocks,
-              ReadOutput* output)
-      : log_(log), catalog_(catalog), cache_(cache), blocks_(blocks), output_(output) {}
+  EntryReader(const void* log, const Catalog& catalog, ResumeCache* cache, ChunkTagCache* tags,
+              StepReader* blocks, ReadOutput* output)
+      : log_(log),
+        catalog_(catalog),
+        cache_(cache),
+        tags_(tags),
+        blocks_(blocks),
+        output_(output) {}
 
   Status Run(const std::vector<ReadStep>& steps);
 
  private:
   Status ReadBlock(const ReadStep& step);
-  Status ReadChunks(const ReadStep& step, std::span<const BlockChunk> chunks);
+  Status ReadUnencrypted(const ReadStep& step);
+  Status ReadEncrypted(const ReadStep& step);
+  Status ReadWhole(const ReadStep& step);
+  void TagChunks(const ReadStep& step, const BlockView& block);
   size_t CountDirectChunks(const ReadStep& step, std::span<const BlockChunk> chunks) const;
   Status FetchDirectly(const ReadStep& step, std::span<const BlockChunk> chunks);
   Status Resume(const ReadStep& step);
-  Status Fetch(const ReadStep& step, const BlockChunk* chunk);
+  Status AddFetched(const ReadStep& step, const StatusOr<std::span<const std::byte>>& frames);
   Status AddFrames(const ReadStep& step, std::span<const std::byte>* frames);
   void Keep(const ReadStep& step, FrameCursor cursor);
   ResumePoint PointIn(const ReadStep& step) const {
@@ -46,6 +67,7 @@ class EntryReader {
   const void* const log_;
   const Catalog& catalog_;
   ResumeCache* const cache_;
+  ChunkTagCache* const tags_;
   StepReader* const blocks_;
   ReadOutput* const output_;
   uint64_t next_index_ = 0;
@@ -77,20 +99,50 @@ Status EntryReader::Resume(const ReadStep& step) {
 }
 
 Status EntryReader::ReadBlock(const ReadStep& step) {
-  const std::vector<BlockChunk> chunks = catalog_.ChunksOf(step);
-  RETURN_IF_ERROR(chunks.empty() ? Fetch(step, nullptr) : ReadChunks(step, chunks));
+  RETURN_IF_ERROR(step.dek_epoch == 0 ? ReadUnencrypted(step) : ReadEncrypted(step));
   return IsDone(step) ? Status::Ok() : blocks_->Corrupt(step, "an entry is missing");
 }
 
-Status EntryReader::ReadChunks(const ReadStep& step, std::span<const BlockChunk> chunks) {
-  while (chunks.size() > 1 && chunks[1].first_index <= next_index_) chunks = chunks.subspan(1);
+Status EntryReader::ReadUnencrypted(const ReadStep& step) {
+  const std::vector<BlockChunk> all = catalog_.ChunksOf(step);
+  if (all.empty()) return ReadWhole(step);
+  std::span<const BlockChunk> chunks = ChunksFrom<BlockChunk>(all, next_index_);
   while (!chunks.empty() && !IsDone(step)) {
     const size_t direct_count = CountDirectChunks(step, chunks);
     RETURN_IF_ERROR(direct_count > 0 ? FetchDirectly(step, chunks.first(direct_count))
-                                     : Fetch(step, &chunks.front()));
+                                     : AddFetched(step, blocks_->ReadChunk(step, chunks.front())));
     chunks = chunks.subspan(std::max<size_t>(direct_count, 1));
   }
   return Status::Ok();
+}
+
+Status EntryReader::ReadEncrypted(const ReadStep& step) {
+  const std::shared_ptr<const ChunkTags> tags =
+      tags_ == nullptr ? nullptr : tags_->Find({log_, step.segment_seq, step.offset});
+  if (tags == nullptr || !IsShort(step, tags->header())) return ReadWhole(step);
+  for (const TaggedChunk& chunk : ChunksFrom(tags->chunks(), next_index_)) {
+    if (IsDone(step)) break;
+    RETURN_IF_ERROR(AddFetched(step, blocks_->ReadChunk(step, *tags, chunk)));
+  }
+  return Status::Ok();
+}
+
+Status EntryReader::ReadWhole(const ReadStep& step) {
+  BlockView block;
+  RETURN_IF_ERROR(blocks_->Read(step, &block));
+  if (step.dek_epoch != 0 && tags_ != nullptr) TagChunks(step, block);
+  return AddFetched(step, block.frames);
+}
+
+// A read from the start of a block is most often part of a sequence, which needs no tags.
+void EntryReader::TagChunks(const ReadStep& step, const BlockView& block) {
+  if (next_index_ == block.header.first_index || !IsShort(step, block.header)) return;
+  StatusOr<std::shared_ptr<const ChunkTags>> tags =
+      ChunkTags::Create(block.header, block.plaintext);
+  // Without tags, the next read takes the whole block again.
+  if (!tags.ok() || *tags == nullptr) return;
+  tags_->Forget(log_, catalog_.SegmentFrom(0));
+  tags_->Put({log_, step.segment_seq, step.offset}, std::move(*tags));
 }
 
 // How many chunks can be read straight into the output: those that are returned whole and as they
@@ -115,9 +167,9 @@ Status EntryReader::FetchDirectly(const ReadStep& step, std::span<const BlockChu
   return AddFrames(step, &frames);
 }
 
-// Adds the entries of a chunk, or of the whole block if it is null.
-Status EntryReader::Fetch(const ReadStep& step, const BlockChunk* chunk) {
-  const StatusOr<std::span<const std::byte>> frames = blocks_->ReadFrames(step, chunk);
+// Adds the entries of the chunk or block that was read last.
+Status EntryReader::AddFetched(const ReadStep& step,
+                               const StatusOr<std::span<const std::byte>>& frames) {
   if (!frames.ok()) return frames.status();
   std::span<const std::byte> rest = *frames;
   RETURN_IF_ERROR(AddFrames(step, &rest));
@@ -133,12 +185,16 @@ void EntryReader::Keep(const ReadStep& step, FrameCursor cursor) {
 
 // Leaves in *frames those that follow the last one added.
 Status EntryReader::AddFrames(const ReadStep& step, std::span<const std::byte>* frames) {
+  // Entries before the first wanted one are passed over. The read may have them already, if it has
+  // resumed in a chunk and goes on with the whole block.
+  const uint64_t first_wanted = next_index_;
   FrameReader reader(*frames);
   while (!reader.AtEnd() && !IsDone(step)) {
     FrameView frame;
     const char* why = reader.Next(&frame);
     if (why != nullptr) return blocks_->Corrupt(step, why);
-    const bool is_before = frame.is_state() || (output_->empty() && frame.index() < next_index_);
+    const bool is_before =
+        frame.is_state() || (next_index_ == first_wanted && frame.index() < first_wanted);
     if (!is_before) {
       if (frame.index() != next_index_) return blocks_->Corrupt(step, "an entry is missing");
       is_full_ = !output_->HasRoomFor(frame.bytes.size());
@@ -160,8 +216,8 @@ StatusOr<FrameRead> LogReader::Read(uint64_t first_index, uint64_t last_index, u
   if (!steps.ok()) return steps.status();
   StepReader blocks(env_, paths_, keys_);
   ReadOutput output(bytes_max, memory);
-  const Status read = EntryReader(this, catalog_, cache_, &blocks, &output).Run(*steps);
-  if (is_closed_) cache_->Forget(this);
+  const Status read = EntryReader(this, catalog_, cache_, tags_, &blocks, &output).Run(*steps);
+  if (is_closed_) Forget();
   if (read.ok()) {
     FrameRead result = output.Take();
     const uint64_t count = result.range.byte_lengths.size();
@@ -184,7 +240,12 @@ uint64_t LogReader::EstimateBytes(uint64_t entry_count, uint64_t bytes_max) cons
 
 void LogReader::Close() {
   is_closed_ = true;
+  Forget();
+}
+
+void LogReader::Forget() {
   cache_->Forget(this);
+  if (tags_ != nullptr) tags_->Forget(this);
 }
 
 }  // namespace clustor

@@ -2,7 +2,8 @@
 //
 // It needs no lock against the committer: published blocks never change; they only go, with their
 // segment. Reads that continue each other fetch and verify every byte once (resume_cache.h), and a
-// read of a few entries fetches only their chunks of a large block (format/block_chunks.h).
+// read of a few entries fetches only their chunks of a large block (format/block_chunks.h,
+// chunk_tags.h).
 #pragma once
 
 #include <atomic>
@@ -13,6 +14,7 @@
 #include "base/status.h"
 #include "crypto/key_ring.h"
 #include "os/env.h"
+#include "wal/read/chunk_tag_cache.h"
 #include "wal/read/resume_cache.h"
 #include "wal/store/catalog.h"
 #include "wal/store/paths.h"
@@ -22,10 +24,10 @@ namespace clustor {
 
 class LogReader {
  public:
-  // All outlive the reader.
+  // All outlive the reader. With null tags, encrypted blocks are always read whole.
   LogReader(Env* env, const LogPaths& paths, const Catalog& catalog, const KeyHolder* keys,
-            ResumeCache* cache)
-      : env_(env), paths_(paths), catalog_(catalog), keys_(keys), cache_(cache) {}
+            ResumeCache* cache, ChunkTagCache* tags)
+      : env_(env), paths_(paths), catalog_(catalog), keys_(keys), cache_(cache), tags_(tags) {}
   ~LogReader() { Close(); }
   LogReader(const LogReader&) = delete;
   LogReader& operator=(const LogReader&) = delete;
@@ -35,15 +37,18 @@ class LogReader {
                            std::span<std::byte> memory);
   // See Log::EstimateReadBytes.
   uint64_t EstimateBytes(uint64_t entry_count, uint64_t bytes_max) const;
-  // Drops the frames that were kept for later reads, which fail with kClosed.
+  // Drops the frames and tags that were kept for later reads, which fail with kClosed.
   void Close();
 
  private:
+  void Forget();
+
   Env* const env_;
   const LogPaths& paths_;
   const Catalog& catalog_;
   const KeyHolder* const keys_;
   ResumeCache* const cache_;
+  ChunkTagCache* const tags_;
   std::atomic<bool> is_closed_{false};
   std::atomic<uint64_t> mean_frame_bytes_{0};  // Of the latest read; relaxed, as it is only a hint.
 };

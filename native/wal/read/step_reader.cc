@@ -21,20 +21,8 @@ Status StepReader::Read(const ReadStep& step, BlockView* block) {
     return Corrupt(step, "the block is valid, but not the one that the log wrote there");
   }
   const StatusOr<const char*> content = opener_->OpenInto(block, bytes->subspan(kBlockHeaderBytes));
-  if (!content.ok()) return content.status();
-  return *content == nullptr ? Status::Ok() : Corrupt(step, *content);
-}
-
-StatusOr<std::span<const std::byte>> StepReader::ReadFrames(const ReadStep& step,
-                                                            const BlockChunk* chunk) {
-  if (chunk != nullptr) {
-    RETURN_IF_ERROR(ReadChunk(step, *chunk));
-  } else {
-    BlockView block;
-    RETURN_IF_ERROR(Read(step, &block));
-    frames_ = block.frames;
-  }
-  return frames_;
+  frames_ = block->frames;
+  return FramesIfValid(step, content).status();
 }
 
 Status StepReader::ReadChunksInto(const ReadStep& step, std::span<const BlockChunk> chunks,
@@ -56,7 +44,8 @@ std::shared_ptr<const VerifiedFrames> StepReader::TakeFrames() {
   return std::make_shared<VerifiedFrames>(VerifiedFrames{std::move(memory), frames_, file_offset_});
 }
 
-Status StepReader::ReadChunk(const ReadStep& step, const BlockChunk& chunk) {
+StatusOr<std::span<const std::byte>> StepReader::ReadChunk(const ReadStep& step,
+                                                           const BlockChunk& chunk) {
   // The checksum that is stored behind the last chunk is read and compared with it.
   const bool is_last = chunk.end + kBlockChecksumBytes == step.bytes;
   const StatusOr<std::span<std::byte>> bytes =
@@ -68,10 +57,25 @@ Status StepReader::ReadChunk(const ReadStep& step, const BlockChunk& chunk) {
     return Corrupt(step, "the checksum of a block does not hold");
   }
   const size_t frames_begin = std::max<size_t>(chunk.begin, kBlockHeaderBytes);
-  const StatusOr<const char*> content =
-      opener_->Decode(covered.subspan(frames_begin - chunk.read_offset()), &frames_);
+  return FramesIfValid(
+      step, opener_->Decode(covered.subspan(frames_begin - chunk.read_offset()), &frames_));
+}
+
+StatusOr<std::span<const std::byte>> StepReader::ReadChunk(const ReadStep& step,
+                                                           const ChunkTags& tags,
+                                                           const TaggedChunk& chunk) {
+  const StatusOr<std::span<std::byte>> bytes =
+      ReadBytes(step, kBlockHeaderBytes + chunk.begin, kBlockHeaderBytes + chunk.end);
+  if (!bytes.ok()) return bytes.status();
+  return FramesIfValid(step, opener_->OpenChunk(tags, chunk, *bytes, &frames_));
+}
+
+// content is what the opener has said of frames_.
+StatusOr<std::span<const std::byte>> StepReader::FramesIfValid(
+    const ReadStep& step, const StatusOr<const char*>& content) const {
   if (!content.ok()) return content.status();
-  return *content == nullptr ? Status::Ok() : Corrupt(step, *content);
+  if (*content != nullptr) return Corrupt(step, *content);
+  return frames_;
 }
 
 // begin and end are positions in the block.

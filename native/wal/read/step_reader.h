@@ -34,20 +34,24 @@ class StepReader {
   // failed reads, kIo with ENOENT when the segment is gone; kKeyUnknownEpoch, kKeyWrong,
   // kCryptoUnavailable, kOutOfMemory.
   Status Read(const ReadStep& step, BlockView* block);
-  // As Read, for the frames of one chunk of the block, or of all of it if chunk is null.
-  StatusOr<std::span<const std::byte>> ReadFrames(const ReadStep& step, const BlockChunk* chunk);
+  // As Read, for the frames of one chunk of a block that is not encrypted.
+  StatusOr<std::span<const std::byte>> ReadChunk(const ReadStep& step, const BlockChunk& chunk);
+  // The same for a chunk of an encrypted block with these tags.
+  StatusOr<std::span<const std::byte>> ReadChunk(const ReadStep& step, const ChunkTags& tags,
+                                                 const TaggedChunk& chunk);
   // Reads and verifies neighbouring chunks of a block in the plain form, straight into `into`,
   // which has their size. REQUIRES: they are neither its first nor its last, and the block's
   // previous frame is in the memory right before `into`.
   Status ReadChunksInto(const ReadStep& step, std::span<const BlockChunk> chunks,
                         std::span<std::byte> into);
-  // Gives up the frames of the last ReadFrames. REQUIRES: it succeeded.
+  // Gives up the frames of the last Read or ReadChunk. REQUIRES: it succeeded.
   std::shared_ptr<const VerifiedFrames> TakeFrames();
   // That the entries of a step no longer verify.
   Status Corrupt(const ReadStep& step, const char* why) const;
 
  private:
-  Status ReadChunk(const ReadStep& step, const BlockChunk& chunk);
+  StatusOr<std::span<const std::byte>> FramesIfValid(const ReadStep& step,
+                                                     const StatusOr<const char*>& content) const;
   StatusOr<std::span<std::byte>> ReadBytes(const ReadStep& step, uint32_t begin, uint32_t end);
   Status ReadFully(const ReadStep& step, uint32_t begin, std::span<std::byte> into);
   Status OpenSegment(const ReadStep& step);
@@ -60,7 +64,7 @@ class StepReader {
   uint64_t open_segment_ = 0;
   Slab block_bytes_;
   uint64_t file_offset_ = 0;           // Of block_bytes_.
-  std::span<const std::byte> frames_;  // Of the last ReadFrames.
+  std::span<const std::byte> frames_;  // Of the last Read or ReadChunk.
   std::optional<BlockOpener> opener_;  // Of the open segment.
 };
 
