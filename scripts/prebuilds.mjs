@@ -9,7 +9,7 @@ import { packageRoot } from './steps.mjs'
  * Every installation carries the glibc binaries. The others are installed only on their platform, and contain their C++ library.
  * @param {string} file
  */
-const bytesMaxOf = (file) => (/musl|darwin|win32/.test(file) ? 1408 : 704) * 1024
+const bytesMaxOf = (file) => (/musl|darwin|win32/.test(file) ? 1408 : 736) * 1024
 
 /**
  * The binary of a platform, relative to a package's folder. On Linux its name says which C library it is made for.

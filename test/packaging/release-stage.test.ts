@@ -192,9 +192,9 @@ const wrong: readonly (readonly [string, Record<string, Buffer>, RegExp])[] = [
     /clustor\.musl\.node asks for GLIBC_2/,
   ],
   [
-    'more than 600 KiB',
-    { 'linux-x64/clustor.glibc.node': Buffer.concat([elf(62), Buffer.alloc(720_896)]) },
-    /clustor\.glibc\.node has \d+ bytes, 720896 are allowed/,
+    'too many bytes',
+    { 'linux-x64/clustor.glibc.node': Buffer.concat([elf(62), Buffer.alloc(753_664)]) },
+    /clustor\.glibc\.node has \d+ bytes, 753664 are allowed/,
   ],
 ]
 

@@ -148,7 +148,7 @@ test('the package brings the binary of this processor', (t) => {
   t.true(packedArches(t.context.consumer).includes(process.arch))
 })
 
-test('no packed binary has more than 600 KiB', (t) => {
+test('no packed binary exceeds its limit of size', (t) => {
   const { status, stdout, stderr } = runNode('scripts/check-package.mjs', '--sizes')
 
   t.is(status, 0, stderr)
