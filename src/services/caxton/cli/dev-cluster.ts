@@ -38,7 +38,9 @@ export async function planCluster(
   apiPort: number,
   { program = commandPath, electionTimeoutMs = defaultElectionMs }: PlanOptions = {},
 ): Promise<DevCluster> {
-  const addresses = await Promise.all([0, 1, 2].map((at) => addressesOf(directory, apiPort, at)))
+  const addresses: NodeAddresses[] = []
+  const taken = new Set<number>()
+  for (const at of [0, 1, 2]) addresses.push(await addressesOf(directory, apiPort, at, taken))
   const members = Object.fromEntries(
     addresses.map(({ name, api, cluster }) => [name, { api, cluster }]),
   )
@@ -87,16 +89,15 @@ async function addressesOf(
   directory: string,
   apiPort: number,
   position: number,
+  taken: Set<number>,
 ): Promise<NodeAddresses> {
   const name = `node-${position + 1}`
   const address = async (first: number, earlier?: number): Promise<string> =>
-    `${host}:${await freePort(earlier ?? (apiPort === 0 ? 0 : first + position))}`
+    `${host}:${await freePort(earlier ?? (apiPort === 0 ? 0 : first + position), taken)}`
   const peerPort = await earlierPeerPort(path.join(directory, name, 'config.yaml'))
-  const [api, cluster, metrics] = await Promise.all([
-    address(apiPort),
-    address(7946, peerPort),
-    address(9090),
-  ])
+  const api = await address(apiPort)
+  const cluster = await address(7946, peerPort)
+  const metrics = await address(9090)
   return { name, api, cluster, metrics }
 }
 
@@ -112,8 +113,10 @@ async function earlierPeerPort(config: string): Promise<number | undefined> {
   }
 }
 
-/** The wanted port when it is free, else any. */
-async function freePort(wanted: number): Promise<number | undefined> {
-  const [port] = await probePorts([wanted]).catch(() => probePorts([0]))
+/** The wanted port when it is free, else any. Nothing listens on the `taken` ones yet, so a probe may find them free. */
+async function freePort(wanted: number, taken: Set<number>): Promise<number> {
+  const [port = 0] = await probePorts([wanted]).catch(() => probePorts([0]))
+  if (taken.has(port)) return freePort(0, taken)
+  taken.add(port)
   return port
 }

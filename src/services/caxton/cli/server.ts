@@ -40,7 +40,12 @@ async function start(flags: StartFlags): Promise<void> {
   const config = resolveConfig(flags.config ?? usualFile(), settingsOf(flags))
   // A node takes a second to load, and no other command needs it.
   const { runServer } = await import('../server/server.js')
-  await runServer(config, { bootstrap: flags.bootstrap === true, stopped: whenStopped(flags) })
+  try {
+    await runServer(config, { bootstrap: flags.bootstrap === true, stopped: whenStopped(flags) })
+  } finally {
+    // An open pipe would keep the process alive after a failure.
+    if (flags.endWithStdin === true) process.stdin.destroy()
+  }
   process.exit(0)
 }
 
