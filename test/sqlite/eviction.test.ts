@@ -144,3 +144,22 @@ test('tenants in use stay open while no call waits for their descriptors', async
   await pause(3_000)
   t.notDeepEqual(await readFor(1), terms)
 })
+
+test('slow nodes serve all tenants in turn while one is down', async (t) => {
+  const tenants = await CrowdedTenants.start(t, neverIdle)
+  await pause(60_000)
+  tenants.crowd.kill('n3')
+  for (const name of three) currentWorld()!.machine(name).turnMs = 300
+  // If tenants are evicted while their callers wait for an election, it takes 95 s instead of 43.
+  const timeoutMs = 65_000
+  const add = (name: string, at: number) =>
+    tenants.call(name, ({ commands }) => commands.add('', { timeoutMs }), {
+      node: three[at % 2]!,
+      timeoutMs,
+    })
+
+  const startMs = performance.now()
+  await Promise.all(tenants.names.map(add))
+
+  t.true(performance.now() - startMs < timeoutMs)
+})

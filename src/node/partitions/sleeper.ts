@@ -37,4 +37,9 @@ export class Sleeper {
   get seemsAsleep(): boolean {
     return this.wake === null || performance.now() < this.wake.sinceMs + hiddenMs
   }
+
+  /** Whether a caller may still be trying. */
+  get isCalled(): boolean {
+    return performance.now() < (this.service?.usedMs ?? -Infinity) + hiddenMs
+  }
 }

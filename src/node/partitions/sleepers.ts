@@ -108,10 +108,12 @@ export class Sleepers {
     return (partition?.state.kind === 'asleep' ? partition.sleeper?.note : null) ?? undefined
   }
 
-  /** Whether this node has just begun a wake for a call or for its own work. */
+  /** Whether this node has just begun a wake for a call or for its own work, or is opening the files for a caller who keeps trying.
+   *  A wake that still waits for room soon stops counting, or full nodes would wait for each other. */
   isWakingForItself(name: string): boolean {
-    const sleeper = this.#ports.supervisor.get(name)?.sleeper
-    return (sleeper?.wake?.cause ?? 'peer') !== 'peer' && sleeper?.seemsAsleep === true
+    const { sleeper, state } = this.#ports.supervisor.get(name) ?? {}
+    if (!sleeper?.wake || sleeper.wake.cause === 'peer') return false
+    return sleeper.seemsAsleep || (state?.kind === 'opening' && sleeper.isCalled)
   }
 
   /** See Sleeper.seemsAsleep. */

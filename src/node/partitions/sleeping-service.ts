@@ -24,6 +24,8 @@ interface SleepingParts {
 /** A sleeping partition as clients see it. A call wakes it, and waits with the later ones in the order of their arrival. */
 export class SleepingService implements PartitionService {
   readonly machine: string | null
+  /** The monotonic time of a program's latest call. */
+  usedMs = -Infinity
   readonly #parts: SleepingParts
   #held: HeldCall[] = []
   /** Undefined while calls wait; null if the wake has failed or is overdue. */
@@ -83,6 +85,7 @@ export class SleepingService implements PartitionService {
   }
 
   #hold(call: HeldCall, isUse = true): void {
+    if (isUse) this.usedMs = performance.now()
     const refusal = this.#successor === undefined ? this.#parts.wake(isUse) : null
     if (refusal !== null) call.fail(refusal)
     else if (this.#successor === undefined) this.#held.push(call)

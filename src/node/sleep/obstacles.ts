@@ -42,6 +42,9 @@ type Obstacle<Of> = readonly [
 
 /** An eviction would delay a timer that is due within this time, or has been due for less. */
 const timerMarginMs = 3_000
+/** A call without a leader is refused and repeated. It keeps the replica open for this long, which is less than other calls wait for
+ *  room. */
+const electionMsMax = 4_000
 /** A wake verifies all of these bytes, and a key-value store loads them. */
 const bytesMax = 128 * 1024 * 1024
 
@@ -125,6 +128,14 @@ const ofMoment: readonly Obstacle<Subject>[] = [
     ({ status: { pending }, service }) =>
       pending.waitingProposals + pending.inFlightProposals + pending.reads > 0 ||
       service.isOperating,
+  ],
+  [
+    'a call that waits for an election',
+    'needed',
+    ({ status, service }) =>
+      status.leader === null &&
+      status.leaderlessMs < electionMsMax &&
+      performance.now() < service.usedMs + electionMsMax,
   ],
   [
     'entries that are not stored or applied yet',
