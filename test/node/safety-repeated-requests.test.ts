@@ -86,3 +86,18 @@ test('a late freeze does not undo a thaw, and a late thaw does not end another f
   for (const each of [request, early]) await second.thawPartition(each)
   await t.throwsAsync(cluster.fill(partition, 'late', 1), { code: 'ERR_FROZEN' })
 })
+
+test('a late freeze leaves a new partition of the same name alone', async (t) => {
+  const cluster = await OperatedCluster.found(t)
+  const [first, second] = [cluster.node('n1').cluster, cluster.node('n2').cluster]
+  const orders = { partition: 'orders', machine: 'key-value' }
+  const request = { partition: 'orders', idempotencyKey: 'maintenance' }
+  await first.createPartition(orders)
+  const frozen = await first.freezePartition(request)
+  await first.deletePartition({ partition: 'orders' })
+  await first.createPartition(orders)
+
+  t.deepEqual(await second.freezePartition(request), frozen)
+
+  await t.notThrowsAsync(cluster.fill('orders', 'new', 1))
+})

@@ -315,19 +315,24 @@ export class PartitionOperations {
     )
   }
 
-  /** The freeze that all attempts of a request mean. A late one must not end a later freeze, or freeze again after a thaw. */
+  /** The freeze that all attempts of a request mean. A late one must not end a later freeze, freeze again after a thaw, or change a
+   *  new partition of the same name. */
   async #fixFenceEpoch(
     kind: FenceChange['kind'],
     { partition, timeoutMs }: Named,
     notes: RequestNotes,
   ): Promise<{ readonly epoch: number; readonly isOver: boolean }> {
-    const { fence } = await this.#ports.leaderCalls.run(partition, { call: 'confirm' }, timeoutMs)
+    const confirmed = await this.#ports.leaderCalls.run(partition, { call: 'confirm' }, timeoutMs)
     // Another node of this cluster made it.
-    const { epoch, isFrozen } = fence as Fence
+    const { epoch, isFrozen } = confirmed['fence'] as Fence
+    const created = Number(confirmed['created'] ?? 0)
     const wanted = kind === 'freeze' && !isFrozen ? epoch + 1 : epoch
-    const first = (await notes.keep('epoch', wanted).catch(unlessControlUnavailable)) ?? wanted
+    const firstOf = async (name: string, value: number): Promise<number> =>
+      (await notes.keep(name, value).catch(unlessControlUnavailable)) ?? value
+    const isNamesake = (await firstOf('created', created)) !== created
+    const first = await firstOf('epoch', wanted)
     // With the epoch 0, a thaw before the first freeze would end any later one.
-    return { epoch: first, isOver: first < wanted || first === 0 }
+    return { epoch: first, isOver: isNamesake || first < wanted || first === 0 }
   }
 
   #register(change: Registration, options: AdministrationOptions): Promise<void> {
