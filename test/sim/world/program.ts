@@ -1,7 +1,8 @@
 /** What the nodes of a world run: `clustor start`, with the options that only a program can give. */
 import { existsSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
 
-import { KeyValueMachine, Node } from '../../../src/index.js'
+import { ClustorError, KeyValueMachine, Node } from '../../../src/index.js'
 import type { NodeOptions, PartitionStatus } from '../../../src/index.js'
 import type { MachineHandle } from '../../../src/machine/handle.js'
 import { TypedMachine } from '../../../src/machine/runtime/typed-machine.js'
@@ -105,7 +106,9 @@ export class Program {
     const [process, open] = [...this.#handles].find(([each]) => each.machine.name === name) ?? []
     if (process === undefined || open === undefined) return Promise.resolve(null)
     return process.call(async () => {
-      const handle = await open().catch(unlessStopped)
+      const handle = await open().catch(async (error: unknown) =>
+        (await hasEndedStart(this.#opened.get(process), error)) ? null : unlessStopped(error),
+      )
       const node = this.#opened.get(process)
       return handle && node ? use(handle, node) : null
     })
@@ -279,6 +282,13 @@ export class Program {
     const machine = node?.partition(typedPartition)?.readLocal((each) => each).value
     return process && machine instanceof TypedMachine ? { process, machine } : undefined
   }
+}
+
+/** A start fails with the system's own error, which calls that have waited for it get too. The process then ends. */
+async function hasEndedStart(node: Node | undefined, error: unknown): Promise<boolean> {
+  if (node === undefined || error instanceof ClustorError) return false
+  const startError = node.ready().catch((thrown: unknown) => thrown)
+  return (await Promise.race([startError, sleep(1_000)])) === error
 }
 
 function unlessStopped(error: unknown): null {

@@ -268,6 +268,8 @@ class Run implements SeedState {
       await operator.converge()
       await sleep(Math.max(0, tenants.lastDueMs - Date.now()))
       if (this.#has('sleep')) await costs.checkClosing(operator.idlePartitions)
+      // An application that writes keeps timers, so both levels need one.
+      await this.applications?.checkHistory()
     }
     await costs.checkLeaks(rest, isTypedIdle ? [typedPartition] : [])
     await this.#verifyFeatures(true)
