@@ -8,25 +8,20 @@ import type { ExecutionContext } from 'ava'
 import '../../src/cli/context.js'
 import '../../src/cli/run.js'
 import type { Client } from '../../src/client.js'
-import { forceRecovery, KeyRing, KeyValueMachine, listBackup } from '../../src/index.js'
-import type { NodeOptions } from '../../src/index.js'
+import { forceRecovery, KeyValueMachine, listBackup } from '../../src/index.js'
+import type { KeyRing, NodeOptions } from '../../src/index.js'
 import { rewriteDirectory } from '../../src/log.js'
 import { until } from '../../src/testing.js'
 import { clustor } from '../cluster/command.js'
 import { Crowd, quickSleep, three } from '../cluster/crowd.js'
 import { currentWorld } from '../sim/world/runtime/world.js'
+import { ringOf } from '../support/key-rings.js'
 
 const machines = { store: () => new KeyValueMachine() }
 const patiently = { timeoutMs: 60_000 }
 const noteOf = (name: string): string => `/machines/${name}/data/p/asleep.json`
 const read = async (client: Client): Promise<string> =>
   String((await client.keyValue('p').get('key'))?.value)
-
-const ringOf = (...epochs: number[]): KeyRing => {
-  const keys = Object.fromEntries(epochs.map((epoch) => [epoch, Buffer.alloc(32, epoch % 8)]))
-  const active = Math.max(...epochs)
-  return KeyRing.fromBytes({ dek: keys, mac: keys, activeDek: active, activeMac: active })
-}
 
 /** The partition `p` has one key, and sleeps. */
 async function start(t: ExecutionContext, options: Partial<NodeOptions> = {}, replicas = 3) {

@@ -32,10 +32,12 @@ import { OpenSlots } from './open-slots.js'
 import { ProgramHandles } from './program-handles.js'
 import { canSleep } from './running-partition.js'
 import type { RunningPartition } from './running-partition.js'
+import { assertFileReadableWith } from './sleeper-keys.js'
 import { Sleepers } from './sleepers.js'
 import { StateBudget } from './state-budget.js'
 import type { PartitionRequest, SupervisedPartition } from './supervised-partition.js'
 import { checkBarrier, conflictOf, Supervisor } from './supervisor.js'
+import { typedMachineOf } from './typed-replica.js'
 
 const trimMs = 500
 const tendMs = 2_000
@@ -286,9 +288,19 @@ export class PartitionHost {
     this.#rotationCount += 1
     try {
       await this.sleepers.assertReadableWith(ring)
+      await this.#assertFilesReadableWith(ring)
       await this.#rotateOpenLogs(ring)
     } finally {
       this.#rotationCount -= 1
+    }
+  }
+
+  async #assertFilesReadableWith(next: KeyRing): Promise<void> {
+    const current = this.#keys
+    if (current === undefined) return
+    for (const replica of this.all()) {
+      const fileEpoch = replica.isStopped ? 0 : (typedMachineOf(replica)?.state.file?.keyEpoch ?? 0)
+      if (fileEpoch > 0) await assertFileReadableWith(replica.name, fileEpoch, { current, next })
     }
   }
 

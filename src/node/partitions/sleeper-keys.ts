@@ -1,4 +1,4 @@
-/** Which keys a closed replica needs. An open log refuses a ring that lacks one; for a sleeping one, the node has to. */
+/** Which keys a closed replica or a database file needs. An open log refuses a ring that lacks one; for these, the node has to. */
 import { open, readdir } from 'node:fs/promises'
 import path from 'node:path'
 
@@ -58,6 +58,19 @@ export async function assertReadableWith(
   await assertHasKeys(directory, { ...note, logKeys }, rings.next)
 }
 
+/** Checks an open database before a key is retired. @param fileEpoch the oldest key epoch of its file.
+ *  @throws ERR_KEY_UNKNOWN_EPOCH; ERR_KEY_WRONG; what the key provider says. */
+export async function assertFileReadableWith(
+  partition: string,
+  fileEpoch: number,
+  rings: { readonly current: KeyRing; readonly next: KeyRing },
+): Promise<void> {
+  const key = `data key ${fileEpoch}`
+  const [needed, held] = [await printsOf(rings.current), await printsOf(rings.next)]
+  if (needed[key] !== undefined && needed[key] !== held[key])
+    throw keyIsNeeded('the database file of', partition, key, held)
+}
+
 /** Whether the next ring lacks or replaces a key of the current one. */
 export async function retiresKeys(current: KeyRing, next: KeyRing): Promise<boolean> {
   const kept = await printsOf(next)
@@ -76,12 +89,14 @@ export async function assertHasKeys(
   // `clustor log reencrypt` may have rewritten the log since.
   const inUse = lacking(logKeys).length === 0 ? [] : await keysOfLog(directory)
   const [key] = [...lacking(logKeys).filter((name) => inUse.includes(name)), ...lacking(stateKeys)]
-  if (key === undefined) return
-  const partition = path.basename(directory)
+  if (key !== undefined) throw keyIsNeeded('the sleeping', path.basename(directory), key, held)
+}
+
+function keyIsNeeded(what: string, partition: string, key: string, held: KeyPrints): ClustorError {
   const isMissing = held[key] === undefined
-  const message = `the sleeping partition ${partition} needs ${key}, which the new keys ${isMissing ? 'lack' : 'replace with another one'}; keep that key. The keys in use were not changed`
+  const message = `${what} partition ${partition} needs ${key}, which the new keys ${isMissing ? 'lack' : 'replace with another one'}; keep that key. The keys in use were not changed`
   const code = isMissing ? 'ERR_KEY_UNKNOWN_EPOCH' : 'ERR_KEY_WRONG'
-  throw new ClustorError(code, message, { fields: { partition } })
+  return new ClustorError(code, message, { fields: { partition } })
 }
 
 async function pickPrints(ring: KeyRing, names: readonly string[]): Promise<KeyPrints> {
