@@ -6,11 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { integerBetween } from '../../../../src/base/random.js'
 import { backUpCluster, createBackup } from '../../../campaign/operations/backups.js'
 import { numberIn, succeed } from '../../../campaign/operations/commands.js'
-import {
-  createPartition,
-  deletePartition,
-  snapshot,
-} from '../../../campaign/operations/partitions.js'
+import { createPartition, deletePartition } from '../../../campaign/operations/partitions.js'
 import { anyOf } from '../../../campaign/plan.js'
 import { NotApplicable } from '../../../campaign/step-context.js'
 import { eventually, expect, Violation } from '../../../campaign/violation.js'
@@ -124,8 +120,15 @@ export async function prune(step: FaultContext): Promise<void> {
   await operator.thaw(partition)
   const oldIndex = await createBackup(operator, partition)
   await workload.write(2)
-  // A later leader uploads its own snapshots.
-  await snapshot(step)
+  // A later leader uploads its own snapshots, and a follower may not have applied those writes yet.
+  for (const node of step.holders) {
+    await eventually(`${node} takes a snapshot of ${partition} after ${oldIndex}`, async () => {
+      const { index } = (await nodes.ask([node], (client) =>
+        client.operate(partition, { operation: 'snapshot' }),
+      )) as { index: number }
+      expect(index > oldIndex, `it ends at entry ${index}`)
+    })
+  }
   await workload.write(2)
   const acknowledged = (await backUpCluster(operator)).get(partition)!
   await sleep(integerBetween(step.random, 1_000, 3_000))
