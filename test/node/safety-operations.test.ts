@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from '../sim/world/virtual-test.js'
 import { until } from '../../src/testing.js'
 import { OperatedCluster } from '../cluster/operated-cluster.js'
+import { currentWorld } from '../sim/world/runtime/world.js'
 
 test('a node is not replaced by one that is down', async (t) => {
   const cluster = await OperatedCluster.found(t)
@@ -50,6 +51,25 @@ test('the successor of a node, and no other node, gets its replicas', async (t) 
   t.like(cluster.node('n5').partition('solo')?.status(), { role: 'leader' })
   t.true((cluster.node('n5').partition('default')?.status().lastIndex ?? 0) >= index)
   t.is(await cluster.count('solo'), 50)
+})
+
+test('a node is replaced although a replica is moved back from its successor', async (t) => {
+  const cluster = await OperatedCluster.found(t)
+  for (const partition of ['slow', 'moved']) await cluster.createFilled(partition, 3)
+  await cluster.run('n4', { join: 'n1' })
+  await cluster.untilVoters('default', 4)
+  const { cluster: operations } = cluster.node('n2')
+  const { disk } = currentWorld()!.current.machine
+  disk.failingPrefix = `${cluster.dataDir('n4')}/slow`
+
+  const replaced = operations.replaceNode({ node: 'n1', by: 'n4', timeoutMs: 60_000 })
+  await sleep(5_000)
+  await operations.movePartition({ partition: 'moved', from: 'n4', to: 'n1' })
+  disk.failingPrefix = null
+
+  await t.notThrowsAsync(replaced)
+  await cluster.stop('n1')
+  t.is(await cluster.count('moved'), 50)
 })
 
 test('a deleted partition stays deleted once its files are out of reach', async (t) => {

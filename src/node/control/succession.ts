@@ -5,7 +5,11 @@ import type {
   ClusterAdministration,
   MemberRow,
 } from '../../control-plane/administration.js'
-import type { ControlNode } from '../../control-plane/control-state.js'
+import type {
+  ControlNode,
+  ControlPartition,
+  ControlState,
+} from '../../control-plane/control-state.js'
 import { votersMax } from '../../control-plane/wanted-members.js'
 import { partitionIn } from '../../control-plane/partition-index.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
@@ -54,10 +58,11 @@ export async function prepareSuccessor(
         { timeoutMs: leftMs() },
       )
   }
-  for (const name of [controlPartition, ...taken.map((each) => each.name)]) {
+  for (const before of [null, ...taken]) {
+    const name = before?.name ?? controlPartition
     const isDone = async (): Promise<boolean> => {
-      const isDeleted = name !== controlPartition && partitionIn(control.state, name) === undefined
-      if (isDeleted || (await hasCaughtUp(name, successor, ports))) return true
+      if (before !== null && isWithdrawn(before, to, control.state)) return true
+      if (await hasCaughtUp(name, successor, ports)) return true
       await assertRunning(node, to, ports, leftMs())
       return false
     }
@@ -66,6 +71,15 @@ export async function prepareSuccessor(
     })
   }
   await assertRunning(node, to, ports, leftMs())
+}
+
+/** Whether a partition was deleted since, or moved off the successor, as by an automatic rebalance. The removal then places it. */
+function isWithdrawn(before: ControlPartition, to: string, state: ControlState): boolean {
+  const now = partitionIn(state, before.name)
+  if (now === undefined) return true
+  return (
+    now.routingEpoch > before.routingEpoch && now.replicas !== null && !now.members.includes(to)
+  )
 }
 
 async function assertRunning(
