@@ -53,6 +53,11 @@ export class Operator {
     return this.#placements.get(partition) ?? none
   }
 
+  /** One of `otherPartitions` was deleted. */
+  forgetOther(partition: string): void {
+    this.otherPartitions.delete(partition)
+  }
+
   /** Expects an empty partition under this name, and makes sure that clients use it. */
   expectPartition(name: string, replicas: Replicas): void {
     const known = this.partitions.get(name)?.workload

@@ -78,7 +78,9 @@ export async function deletePartition(operator: Operator, partition: string): Pr
   )
   const copies = operator.placement(partition).holders
   const { names } = operator.nodes
-  operator.partitions.get(partition)!.trash = new Set(copies.filter((node) => names.includes(node)))
+  const record = operator.partitions.get(partition)
+  if (record === undefined) operator.forgetOther(partition)
+  else record.trash = new Set(copies.filter((node) => names.includes(node)))
 }
 
 /** With a majority of its copies the partition must return. With fewer, the call may refuse. */

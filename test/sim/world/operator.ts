@@ -101,6 +101,12 @@ export class WorldOperator extends Operator {
     return super.administer(what, this.lateRequests.record(call), doneCode)
   }
 
+  override forgetOther(partition: string): void {
+    super.forgetOther(partition)
+    const at = this.tenants.all.findIndex(({ name }) => name === partition)
+    if (at >= 0) this.tenants.all.splice(at, 1)
+  }
+
   override async startClients(): Promise<void> {
     await super.startClients()
     if (this.otherPartitions.has(typedPartition)) await this.typed.start()
