@@ -9,6 +9,7 @@ import { basename, dirname, join, resolve } from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'
 import type { NodeConfig } from '../../config/node-config.js'
+import { isPresent } from '../../os/is-present.js'
 import { readablePaths } from '../../os/pinned-paths.js'
 import { readCurrent, writeCurrent } from '../../snapshot/current-file.js'
 import { diskFiles } from '../../snapshot/files.js'
@@ -41,7 +42,7 @@ export async function placeOnVolumes(
     const recorded = current[kind.field]
     const volume = volumes[kind.setting] ?? (recorded === undefined ? null : dirname(recorded))
     if (volume === null) continue
-    const parts = kind.partsOf(current).filter((part) => existsSync(join(directory, part)))
+    const parts = kind.partsOf(current).filter((part) => isPresent(join(directory, part)))
     const found = recorded === undefined ? null : findOn(resolve(volume), recorded, kind)
     if (found !== recorded) {
       await assertUnused()
@@ -70,7 +71,7 @@ export async function withVolumes(directory: string): Promise<readonly string[]>
 /** The volume may be mounted elsewhere by now. */
 function findOn(volume: string, recorded: string, { setting }: Kind): string {
   const path = join(volume, basename(recorded))
-  if (existsSync(path)) return path
+  if (isPresent(path)) return path
   const fields = { setting, path }
   if (existsSync(recorded)) {
     const message = `${setting} is ${volume}, but the files are in ${recorded}: move the contents of ${dirname(recorded)} there while the node is stopped, or change ${setting} back`

@@ -1,8 +1,8 @@
 /** What the nodes hold of a partition that has no leader to ask. */
-import { existsSync } from 'node:fs'
 import path from 'node:path'
 
 import { readPartitionName } from '../../config/settings.js'
+import { isPresent } from '../../os/is-present.js'
 import { readInteger } from '../../transport/wire/control-codec.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 import { askForCopies } from '../replicas/ask-peers.js'
@@ -46,7 +46,7 @@ export class CopyCensus {
     if ((members.held[name] ?? 0) === created) {
       const open = host.get(name)
       if (open !== undefined) return open.status().lastIndex > 0 ? 'filled' : 'empty'
-      if (existsSync(path.join(dataDir, name, 'identity.json'))) return 'closed'
+      if (isPresent(path.join(dataDir, name, 'identity.json'))) return 'closed'
     }
     return (await new Trash(dataDir, () => members.self).find(creation)) === undefined
       ? 'none'

@@ -20,6 +20,7 @@ import {
 } from '../../control-plane/known-member.js'
 import { readControlPartition, readRules } from '../../control-plane/control-command.js'
 import type { ClusterRules, ControlPartition } from '../../control-plane/control-state.js'
+import { isPresent } from '../../os/is-present.js'
 import { repairTwins } from './twin-files.js'
 import type { TwinFiles } from './twin-files.js'
 
@@ -121,7 +122,7 @@ export function readNodeFile(
 /** The same, whosever it is. */
 export function readAnyNodeFile(dataDir: string): NodeRecord | null {
   const file = pathIn(dataDir)
-  return existsSync(file) ? parse(file) : null
+  return isPresent(file) ? parse(file) : null
 }
 
 /** Makes the file and its copy equal, and likewise its base. The file counts unless it is corrupt, or is missing beside the logs of partitions.

@@ -1,5 +1,5 @@
 /** `restored.json`: what a cluster restored from a backup is founded with (docs/reference/data-directory.md). */
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import path from 'node:path'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
@@ -13,6 +13,7 @@ import {
   readWord,
   readWords,
 } from '../../control-plane/known-member.js'
+import { isPresent } from '../../os/is-present.js'
 import { diskFiles } from '../../snapshot/files.js'
 import { replaceFile } from '../../os/replace-file.js'
 
@@ -45,7 +46,7 @@ export const writeRestoredCluster = (dataDir: string, restored: RestoredCluster)
 /** @returns null if the directory was not restored from a backup. @throws ERR_LOG_CORRUPT, ERR_FORMAT_NEWER */
 export function readRestoredCluster(dataDir: string): RestoredCluster | null {
   const file = pathIn(dataDir)
-  if (!existsSync(file)) return null
+  if (!isPresent(file)) return null
   const fields = { path: file }
   let isUnfinished = false
   try {

@@ -7,6 +7,7 @@ import path from 'node:path'
 import { deletedMs } from '../../control-plane/apply-partition.js'
 import type { ControlPartition } from '../../control-plane/control-state.js'
 import { keepWithoutReaders } from '../../machine/storage/outside-readers.js'
+import { isPresent } from '../../os/is-present.js'
 import { diskFiles } from '../../snapshot/files.js'
 import type { Files } from '../../snapshot/files.js'
 import { otherOwnerOf } from '../common/letter-case.js'
@@ -81,7 +82,7 @@ async function copyFiles(from: string, to: string): Promise<void> {
 export async function swapIn(dataDir: string, partition: string, staged: string): Promise<string> {
   const [directory, aside] = [path.join(dataDir, partition), path.join(dataDir, newAsideName())]
   await diskFiles.makeDirectory(aside)
-  if (existsSync(directory)) await diskFiles.move(directory, path.join(aside, partition))
+  if (isPresent(directory)) await diskFiles.move(directory, path.join(aside, partition))
   await diskFiles.move(staged, directory)
   await endReaders(path.join(aside, partition))
   return aside
@@ -149,7 +150,7 @@ export class Trash {
 
   async put({ name, created }: Creation): Promise<void> {
     const place = path.join(this.#dataDir, name)
-    if (!existsSync(place) || otherOwnerOf(this.#dataDir, name) !== null) return
+    if (!isPresent(place) || otherOwnerOf(this.#dataDir, name) !== null) return
     await diskFiles.makeDirectory(this.#directory)
     await diskFiles.move(place, this.#pathOf(`${Date.now()}-${created}-${name}`))
   }
@@ -157,7 +158,7 @@ export class Trash {
   /** A partition that was deleted by mistake, or that is back on this node, goes on with the files that it had. */
   async restore({ name, created }: Creation): Promise<void> {
     const place = path.join(this.#dataDir, name)
-    if (existsSync(place)) return
+    if (isPresent(place)) return
     const newest = await this.find({ name, created })
     if (newest !== undefined) await diskFiles.move(newest, place)
   }
@@ -244,7 +245,7 @@ async function makeAside(dataDir: string, partition: string): Promise<string> {
 
 async function moveMachine(directory: string, aside: string): Promise<void> {
   const machine = path.join(directory, 'machine')
-  if (existsSync(machine)) await diskFiles.move(machine, path.join(aside, 'machine'))
+  if (isPresent(machine)) await diskFiles.move(machine, path.join(aside, 'machine'))
   await endReaders(aside)
 }
 

@@ -1,11 +1,11 @@
 /** `rollback.json` in the directory of a partition that was rolled back, until a majority has the new history
  *  (docs/reference/data-directory.md). */
-import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { readCount, readList, readRecord } from '../../control-plane/known-member.js'
 import { parseCheckedJson, toCheckedJson } from '../../os/checked-json.js'
+import { isPresent } from '../../os/is-present.js'
 import { diskFiles } from '../../snapshot/files.js'
 
 /** Where a copy of the abandoned history ends. */
@@ -27,7 +27,7 @@ export interface PendingRollback {
 
 const pathIn = (directory: string): string => join(directory, 'rollback.json')
 
-export const hasRollbackFile = (directory: string): boolean => existsSync(pathIn(directory))
+export const hasRollbackFile = (directory: string): boolean => isPresent(pathIn(directory))
 
 export const writeRollbackFile = (directory: string, rollback: PendingRollback): Promise<void> =>
   diskFiles.replace(pathIn(directory), toCheckedJson({ format: 1, ...rollback }))

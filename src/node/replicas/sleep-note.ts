@@ -1,11 +1,12 @@
 /** `asleep.json`: what a node must know of a replica that it leaves closed (docs/reference/data-directory.md). Without the file the
  *  replica is simply opened, so it is written without a sync, and removed durably before anything changes the log. */
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 
 import type { ReplicaId } from '../../base/ids.js'
 import { parseCheckedJson, toCheckedJson } from '../../os/checked-json.js'
+import { isPresent } from '../../os/is-present.js'
 import { replaceFile, syncDirectory } from '../../os/replace-file.js'
 import type { Duty } from '../../telemetry/facts.js'
 import type { Anchor } from '../members/anchors.js'
@@ -82,4 +83,4 @@ export async function discardSleepNote(directory: string): Promise<void> {
   await syncDirectory(directory)
 }
 
-export const hasSleepNote = (directory: string): boolean => existsSync(fileIn(directory))
+export const hasSleepNote = (directory: string): boolean => isPresent(fileIn(directory))
