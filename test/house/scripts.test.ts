@@ -97,14 +97,14 @@ test('release binaries have the names that prebuildify gives them', (t) => {
   ])
 })
 
-test('a binary above 600 KiB is too large, and the complaint says how large', (t) => {
+test('a binary above the limit is too large, and the complaint says how large', (t) => {
   const [complaint, ...others] = tooLarge([
-    { file: 'fits.node', bytes: 720_896 },
-    { file: 'fat.node', bytes: 720_897 },
+    { file: 'fits.node', bytes: 753_664 },
+    { file: 'fat.node', bytes: 753_665 },
   ])
 
   t.deepEqual(others, [])
-  t.regex(complaint ?? '', /^fat\.node has 720897 bytes, 720896 are allowed/)
+  t.regex(complaint ?? '', /^fat\.node has 753665 bytes, 753664 are allowed/)
 })
 
 test('the cross-compilation with zig finds its settings in native/clustor.gypi', async (t) => {
