@@ -12,7 +12,6 @@ const closeMs = 30_000
 const pollMs = 250
 /** For the entries, the snapshots and the pages of a tenant's few writes. */
 const growthBytesMax = 256 * 1024
-const usualElectionCount = 3
 /** A wake adds an election of 12 KiB to the log, whose next segment is twice as large as the last. */
 const wakeBytes = 3 * 12 * 1024
 /** The longest timeout of a call that the clients may have left behind. A database also waits for their read-only transactions. */
@@ -32,8 +31,6 @@ export class Costs {
   readonly #fail: (problem: string) => void
   /** Of each tenant, on the node where it was largest when it was first measured. */
   readonly #firstBytes = new Map<string, number>()
-  /** Of each tenant, when it was first measured. */
-  readonly #firstTerms = new Map<string, number>()
   /** Partitions that have been reported. A known fault lets the seed go on, and would cost the whole wait again. */
   readonly #stayOpen = new Set<string>()
 
@@ -79,21 +76,10 @@ export class Costs {
       journal.write('costs', `${name} takes ${bytes} bytes`)
       // Where nodes evict, the checks themselves wake a tenant too often for `growthBytesMax`.
       const counts = nodes.names.map((node) => closingCountOn(nodes.machine(node), name))
-      const wakeCount = evicts ? Math.max(...counts) : this.#electionCountOf(name)
+      const wakeCount = evicts ? Math.max(...counts) : 0
       if (bytes > 2 * first + growthBytesMax + wakeBytes * wakeCount)
         this.#fail(`the idle ${name} takes ${bytes} bytes, and at first took ${first}`)
     }
-  }
-
-  /** Since its first measurement, beyond those that `growthBytesMax` allows for. A storm causes many, and each is a write. */
-  #electionCountOf(name: string): number {
-    const { nodes, program } = this.#operator
-    const replicas = program.statusesOn(nodes.names).filter(({ partition }) => partition === name)
-    if (replicas.length === 0) return 0
-    const term = Math.max(...replicas.map((status) => status.term))
-    const first = this.#firstTerms.get(name) ?? term
-    this.#firstTerms.set(name, first)
-    return Math.max(0, term - first - usualElectionCount)
   }
 
   /** Whether some node lacks the descriptors to open all its tenants, beside what it has open now. */
