@@ -65,6 +65,9 @@ export default defineConfig(
       '@typescript-eslint/promise-function-async': 'off',
       // The project declares no enums, and this rule takes an eighth of the time of all rules.
       '@typescript-eslint/no-unsafe-enum-assignment': 'off',
+      // An annotation may repeat what the compiler would infer, and `as never` is how a test passes bad input.
+      '@typescript-eslint/no-unnecessary-type-annotations': 'off',
+      '@typescript-eslint/no-unsafe-never': 'off',
       '@typescript-eslint/switch-exhaustiveness-check': [
         'error',
         { considerDefaultExhaustiveForUnions: true },

@@ -4,7 +4,7 @@
 //   node scripts/bootstrap.mjs test        also the products, the tests and the addon of the world simulator
 //   node scripts/bootstrap.mjs packages    only adds the packages that `start` has left out
 
-import { spawn, spawnSync } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import os from 'node:os'
 import path from 'node:path'
@@ -34,37 +34,15 @@ if (goal === 'packages') {
 /** @param {() => void} installPackages */
 function install(installPackages) {
   // A missing compiler is reported before any time goes into the download.
-  requireTools()
-  installPackages()
-}
-
-function requireTools() {
   run(process.execPath, ['scripts/build-native.cjs', '--check-tools'])
+  installPackages()
 }
 
 /** @param {string[][]} chains each is a list of scripts that run in order; chains do not depend on each other */
 async function compile(chains) {
-  const needsDriver = !hasSqliteDriver()
-  if (needsDriver) {
-    requireTools()
-    console.log(
-      `clustor: compiling better-sqlite3, because databases need it on Node.js ${process.versions.node}; that takes two or three minutes, once`,
-    )
-  }
-  const driver = needsDriver ? ['build-sqlite.mjs'] : []
   // A single core gains nothing from several compilers, and such a machine has little memory.
-  if (os.availableParallelism() === 1) return runChain([...chains.flat(), ...driver])
-  const driverEnded = runChain(driver)
-  // SQLite is one file, and takes longest. The other compilers inherit this priority, so that it has a core to itself.
-  if (needsDriver) os.setPriority(Math.min(os.getPriority() + 10, 19))
-  await Promise.all([driverEnded, ...chains.map(runChain)])
-}
-
-/** @returns {boolean} `node:sqlite` counts from Node.js 22.16 on, as in src/cli/sql/sqlite-file.ts */
-function hasSqliteDriver() {
-  const check = `if (!process.getBuiltinModule('node:sqlite')?.StatementSync.prototype.setReturnArrays)
-    new (require('better-sqlite3'))(':memory:').close()`
-  return spawnSync(process.execPath, ['--eval', check], { cwd: packageRoot }).status === 0
+  if (os.availableParallelism() === 1) return runChain(chains.flat())
+  await Promise.all(chains.map(runChain))
 }
 
 /**

@@ -232,7 +232,7 @@ export const rooms = {
       'src/transport/probe.ts',
       'src/transport/socket-file.ts',
     ],
-    packages: ['commander', 'cli-progress'],
+    packages: ['commander', 'cli-progress', 'smol-toml'],
   },
 }
 

@@ -106,10 +106,11 @@ function metricsTable() {
   return ['| Metric | Type | Labels | Description |', ...rows]
 }
 
+/** The remedies are left out, because every report of a reason includes its remedy. */
 function reasonsTable() {
   const rows = Object.entries(reasonTable).map(
-    ([code, { check, meaning, help }]) =>
-      `| \`${code}\` | ${meaning} | ${help} | ${check === null ? '' : `\`${check}\``} |`,
+    ([code, { check, meaning }]) =>
+      `| \`${code}\` | ${meaning} | ${check === null ? '' : `\`${check}\``} |`,
   )
-  return ['| Reason | Condition | Remedy | Check |', ...rows]
+  return ['| Reason | Condition | Check |', ...rows]
 }

@@ -59,7 +59,7 @@ export function hasStartPackages() {
 
 export function installAllPackages() {
   console.log('clustor: installing the packages of package-lock.json')
-  // `npm ci` would delete a compiled better-sqlite3.
+  // `npm ci` would first delete the packages that are there.
   runNpm(packageRoot, existsSync(installedFile) ? ['install', '--no-save'] : ['ci'])
 }
 

@@ -20,7 +20,7 @@ const { values, positionals } = readArguments(import.meta.url, {
   'no-build': { type: 'boolean', default: false },
 })
 const files = chosenFiles(positionals)
-// Node.js 22 and later then compile the engine once for all the processes that tests start.
+// Node.js then compiles the engine once for all the processes that tests start.
 process.env.NODE_COMPILE_CACHE ??= path.join(packageRoot, 'build', 'compile-cache')
 
 const isBuilt = values['no-build'] || (await build())

@@ -12,17 +12,16 @@ concurrency:
 
 jobs:
   commands:
-    name: ${{ matrix.runner }}, Node.js ${{ matrix.node }}
+    name: ${{ matrix.runner }}
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 45
     strategy:
       fail-fast: false
       matrix:
         runner: [ubuntu-24.04, macos-15]
-        node: [20, 22, 24]
     steps:
       - uses: actions/checkout@v6
       - uses: actions/setup-node@v6
-        with: { node-version: '${{ matrix.node }}' }
+        with: { node-version: 26 }
       - run: npm start -- --once
       - run: npm test

@@ -17,7 +17,7 @@ jobs:
     name: build and stage
     runs-on: ubuntu-24.04
     # Debian 12 has gcc 12, and a glibc whose headers keep the binaries usable on older systems.
-    container: node:20-bookworm
+    container: node:26-bookworm
     steps:
       - uses: actions/checkout@v6
       - uses: mamba-org/setup-micromamba@v3
@@ -36,13 +36,12 @@ jobs:
         with: { name: packages, path: artifacts, if-no-files-found: error }
 
   test:
-    name: ${{ matrix.package }}, Node.js ${{ matrix.node }}
+    name: ${{ matrix.package }}
     needs: stage
     runs-on: ${{ matrix.runner }}
     strategy:
       fail-fast: false
       matrix:
-        node: [20, 24]
         package:
           - linux-x64-gnu
           - linux-arm64-gnu
@@ -64,11 +63,11 @@ jobs:
       - uses: actions/download-artifact@v7
         with: { name: packages, path: artifacts }
       - uses: actions/setup-node@v6
-        with: { node-version: '${{ matrix.node }}' }
+        with: { node-version: 26 }
       - if: ${{ !endsWith(matrix.package, 'musl') }}
         run: sh scripts/release/platforms/test-staged.sh ${{ matrix.package }}
       # The actions need glibc for their own Node.js, so Alpine runs in docker and not as the job's container.
       - if: ${{ endsWith(matrix.package, 'musl') }}
         run: >
-          docker run --rm -v "$PWD":/clustor -w /clustor node:${{ matrix.node }}-alpine
+          docker run --rm -v "$PWD":/clustor -w /clustor node:26-alpine
           sh scripts/release/platforms/test-staged.sh ${{ matrix.package }}

@@ -1,5 +1,5 @@
 # The guestbook with its node. Build it in a directory with server.mjs, clustor.toml and clustor's tarball.
-FROM docker.io/library/node:22-bookworm
+FROM docker.io/library/node:26-bookworm
 WORKDIR /srv/guestbook
 COPY clustor-*.tgz ./
 RUN npm install --no-audit --no-fund ./clustor-*.tgz \

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs `npm start -- --once` in a copy of the checkout without packages, to find one that scripts/packages.mjs leaves out.
-# The copy gets the compiled addon, and needs a Node.js with node:sqlite so that it compiles no driver.
+# The copy gets the compiled addon.
 set -eu -o pipefail
 copy=$(mktemp -d '/var/tmp/clustor start.XXXXXX')
 trap 'rm -rf "$copy"' EXIT

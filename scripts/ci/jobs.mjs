@@ -46,10 +46,6 @@ const builds = {
     name: 'build the C++ tests and the simulation addon',
     command: ['node', 'scripts/test-native.mjs', '--build-only'],
   },
-  sqlite: {
-    name: 'build better-sqlite3',
-    command: ['node', 'scripts/build-sqlite.mjs', '--quick'],
-  },
   binaries: {
     name: 'build the release binaries',
     command: ['node', 'scripts/build-prebuilds.mjs', '--all'],

@@ -7,7 +7,7 @@ import path from 'node:path'
 import { hashOf } from './checkout.mjs'
 
 const inputVariable =
-  /^(CLUSTOR_|CRATON_|CEPTRA_|CAXTON_|MOUNT_|SQL_|AWS_|LC_|LD_)|(^|_)SEEDS?$|^(NODE_24|NODE_OPTIONS|RELEASE_CHECKOUT|CC|CXX|C(XX)?FLAGS|LANG|TMPDIR|TZ)$/
+  /^(CLUSTOR_|CRATON_|CEPTRA_|CAXTON_|MOUNT_|SQL_|AWS_|LC_|LD_)|(^|_)SEEDS?$|^(NODE_OPTIONS|RELEASE_CHECKOUT|CC|CXX|C(XX)?FLAGS|LANG|TMPDIR|TZ)$/
 /** It has the versions of the libraries, and of the programs that are not on the PATH. */
 const debianPackages = '/var/lib/dpkg/status'
 
@@ -18,7 +18,7 @@ const debianPackages = '/var/lib/dpkg/status'
 export function hashMachine(root) {
   const system = [os.hostname(), os.release(), os.cpus()[0]?.model, os.availableParallelism()]
   const variables = Object.entries(process.env).filter(([name]) => inputVariable.test(name))
-  const programs = [process.execPath, process.env.NODE_24 ?? '', ...programsOnPath()]
+  const programs = [process.execPath, ...programsOnPath()]
   return hashOf(
     JSON.stringify([system, process.getuid?.(), variables.sort(), programs.map(describeFile)]),
     JSON.stringify([installedPackages(root), isShallowClone(root)]),

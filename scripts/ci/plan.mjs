@@ -20,10 +20,6 @@ import { releaseParts } from './release-plan.mjs'
  */
 
 const cores = os.availableParallelism()
-/** Node.js 24 differs from 20 in what it takes for the end of a line. */
-const productClientTests = ['craton', 'caxton'].map(
-  (name) => `src/services/${name}/test/client.test.ts`,
-)
 const nativeTests = ['native/test/']
 const deliveryTest = 'src/services/caxton/test/simulation/delivery.test.ts'
 
@@ -71,8 +67,9 @@ const isExtended = (file) => extendedProcessFiles.test(file) && file !== product
 /** @param {string} file */
 const isOfSqliteCluster = (file) => file.startsWith('test/sqlite/cluster')
 
-/** The tests that need better-sqlite3, or that check its files. The others would only repeat what has run with node:sqlite. */
-const ofBetterSqlite = /^examples\/|\/(encrypted-tasks|kills|mounts|planned-time|releases)\.test/
+/** The tests of `npm test`, and those that need better-sqlite3 or check its files. The others would only repeat what has run with node:sqlite. */
+const ofBetterSqlite =
+  /^examples\/|\/(database|drizzle|encrypted-tasks|kills|mounts|releases)\.test|\/database-(?!model|disputes|formats)/
 
 /**
  * @param {Scope} scope
@@ -92,7 +89,6 @@ export function stagesOf(scope) {
     { name: 'simulations', jobs: simulations(scope), atOnce: cores },
     // These wait for much of their time. On busy cores, more at once would starve the nodes, whose elections run in real time.
     { name: 'processes', jobs: processes(scope), atOnce: 2 * cores },
-    // The README's examples have fixed ports, so they cannot run on Node.js 24 while the stage before runs them.
     { name: 'package and SQLite drivers', jobs: packageAndDrivers(scope), atOnce: 2 },
     // This stage gets the time that the others have left. Its jobs wait less than the engine's.
     { name: 'products and console', jobs: extendedProcesses(scope), atOnce: cores + 1 },
@@ -137,7 +133,6 @@ function tests(scope) {
     {
       name: 'test',
       command: ['bash', 'scripts/ci/as-user.sh', 'npm', 'test'],
-      needs: ['sqlite'],
       isNeverReused: true,
     },
     {
@@ -181,15 +176,15 @@ function simulations(scope) {
   const databaseSeeds = ['--database', '--seeds', 9, '--first-seed', seed + 8]
   const world = 'dist/test/sim/world/main.js'
   /** @param {string} name @param {(string | number)[]} flags */
-  const worldJob = (name, ...flags) => preferringNode24(nodeJob(name, world, ...flags, '--jobs', 1))
+  const worldJob = (name, ...flags) => nodeJob(name, world, ...flags, '--jobs', 1)
   const crashPoints = (from) => ['--crash-points', '--every', 320, '--from', from]
   const isMore = 'it doubles a sample'
   const jobs = [
-    optional(
-      scope,
-      'it tests the simulators',
-      preferringNode24(nodeJob('sim:bugs', 'dist/test/sim/bugs/main.js')),
-    ),
+    optional(scope, 'it tests the simulators', {
+      ...nodeJob('sim:bugs', 'dist/test/sim/bugs/main.js'),
+      // It runs two simulations for each of about a hundred bugs.
+      secondsMax: 45 * 60,
+    }),
     nodeSqlite('node-sqlite', (file) => !isOfSqliteCluster(file)),
     testJob('product-tests', filesOf('products')),
     testJob('node-safety', filesOf('slow').filter(isOfNode)),
@@ -224,7 +219,7 @@ function simulations(scope) {
     },
     { name: 'tamper', command: ['build/native/test/tamper'], testCode: nativeTests },
   ]
-  return jobs.map((job) => ({ ...job, needs: ['native', 'sqlite'] }))
+  return jobs.map((job) => ({ ...job, needs: ['native'] }))
 }
 
 /**
@@ -253,11 +248,7 @@ function processes(scope) {
     ...files.filter((file) => longProcessFiles.test(file)).map(processStep),
     ...files.filter((file) => !longProcessFiles.test(file)).map(processStep),
     ...filesOf('tools').map((file) =>
-      optional(
-        scope,
-        'it tests a benchmark, a simulator or a layout',
-        preferringNode24(testJob(file, [file])),
-      ),
+      optional(scope, 'it tests a benchmark, a simulator or a layout', testJob(file, [file])),
     ),
   ]
   return jobs.map((job) => withProcessSettings(withTimeForAll(scope, job)))
@@ -283,7 +274,7 @@ function withProcessSettings(job) {
   return {
     ...job,
     command: needsSyncs.test(job.name) ? job.command : [...withoutSyncs, ...job.command],
-    needs: usesRelease.test(job.name) ? ['release', 'sqlite'] : ['sqlite'],
+    needs: usesRelease.test(job.name) ? ['release'] : [],
     environment: {
       ...job.environment,
       ...lateOptimizer,
@@ -362,9 +353,8 @@ function releaseOnly() {
  * @returns {Job} SQLite tests with node:sqlite
  */
 function nodeSqlite(name, isChosen) {
-  const files = [...filesOf('database'), ...filesOf('sqlite')]
-  const chosen = files.filter((file) => file.startsWith('test/') && isChosen(file))
-  return onNode24(testJob(name, chosen))
+  const files = filesOf('sqlite').filter((file) => file.startsWith('test/'))
+  return testJob(name, files.filter(isChosen))
 }
 
 /**
@@ -374,20 +364,20 @@ function nodeSqlite(name, isChosen) {
 function packageAndDrivers(scope) {
   const sqliteFiles = filesOf('sqlite')
   // Clusters run only with node:sqlite, and the example only with better-sqlite3.
-  const withBetterSqlite = sqliteFiles.filter((file) => !isOfSqliteCluster(file))
+  const withBetterSqlite = [...filesOf('database'), ...sqliteFiles].filter(
+    (file) => !isOfSqliteCluster(file),
+  )
   const betterSqlite = (name, isOwn) => ({
     ...testJob(
       name,
       withBetterSqlite.filter((file) => ofBetterSqlite.test(file) === isOwn),
     ),
-    needs: ['sqlite'],
+    environment: { SQL_DRIVER: 'better-sqlite3' },
   })
   const firstStart = 'scripts/ci/first-start.sh'
-  const repeated = testJob('node-24', ['test/process/readme.test.ts', ...logTests()])
   return [
     nodeSqlite('node-sqlite-clusters', isOfSqliteCluster),
     withLibraries('test/libraries'),
-    onNode24(testJob('product-clients', productClientTests)),
     ...packaging(scope),
     betterSqlite('better-sqlite3', true),
     optional(
@@ -397,11 +387,10 @@ function packageAndDrivers(scope) {
     ),
     {
       ...testJob('better-sqlite3-clusters', sqliteFiles.filter(isOfSqliteCluster)),
-      skip: 'it repeats node-sqlite-clusters with the other driver; on Node.js 20, npm test -- test/sqlite/cluster runs it',
+      skip: 'it repeats node-sqlite-clusters with the other driver; SQL_DRIVER=better-sqlite3 npm test -- test/sqlite/cluster runs it',
     },
     withLibraries('examples/accounts'),
-    onNode24({ name: 'first-start', command: ['bash', firstStart], testCode: [firstStart] }),
-    optional(scope, 'it repeats the tests of the log and the README', onNode24(repeated)),
+    { name: 'first-start', command: ['bash', firstStart], testCode: [firstStart] },
   ]
 }
 
@@ -433,42 +422,16 @@ function packaging({ runsAll }) {
 }
 
 /**
- * @param {Job} job
- * @returns {Job}
- */
-function onNode24(job) {
-  if (existsSync(process.env.NODE_24 ?? '')) return preferringNode24(job)
-  return { ...job, skip: 'needs the path of Node.js 24 in NODE_24' }
-}
-
-/**
  * @param {string} folder it installs its own packages, which are too large for the root's `npm install`
  * @returns {Job}
  */
 function withLibraries(folder) {
   const install = 'npm ci --prefer-offline --no-progress --loglevel=error'
-  return onNode24({
+  return {
     name: folder,
     testCode: [`${folder}/`],
     command: ['bash', '-c', `cd ${folder} && ${install} && npm test`],
-  })
-}
-
-/**
- * Node.js 24 has a SQLite driver, and runs the world simulator faster.
- * @param {Job} job
- * @returns {Job}
- */
-function preferringNode24(job) {
-  const node = process.env.NODE_24 ?? ''
-  if (!existsSync(node)) return job
-  const PATH = [path.dirname(node), process.env.PATH].join(path.delimiter)
-  return { ...job, environment: { PATH } }
-}
-
-/** @returns {string[]} */
-function logTests() {
-  return filesOf('unit').filter((file) => file.startsWith('test/wal/'))
+  }
 }
 
 /**

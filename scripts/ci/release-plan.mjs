@@ -29,7 +29,7 @@ export const releaseParts = {
     // With clang, the C++ tests share their objects with the fuzzers.
     jobs: [
       script('test-native', '--clang', '--sanitize', 'address,undefined'),
-      { ...script('test-addon'), needs: ['sqlite'] },
+      script('test-addon'),
     ],
     debian: clang,
   },
@@ -55,7 +55,6 @@ export const releaseParts = {
     ].map((flags) => ({
       name: `sim:world ${flags.join(' ')}`,
       command: ['node', 'dist/test/sim/world/main.js', ...flags],
-      needs: ['sqlite'],
       secondsMax: 12 * secondsMax,
     })),
   },
@@ -84,8 +83,8 @@ export const releaseParts = {
     needsRoot: true,
   },
   runtimes: {
-    subject: 'the tarball under other runtimes and npm versions, and equal traces on each Node.js',
-    jobs: [...fileJobs('runtimes', 'ava.runtimes.config.js'), script('sim-versions')],
+    subject: 'the tarball under other runtimes and npm versions',
+    jobs: fileJobs('runtimes', 'ava.runtimes.config.js'),
     debian: arm,
   },
   arm: {

@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs'
 
 const machines = { 62: 'x64', 183: 'arm64' }
-/** What Node.js 20 itself asks for: an addon that asks for no more runs wherever Node.js runs. */
+/** Node.js 26 itself asks for at least these, so an addon that asks for no more runs wherever Node.js runs. */
 const nodeNeeds = { GLIBC: '2.28', GLIBCXX: '3.4.21', CXXABI: '1.3.9' }
 const versionNeedType = 0x6ffffffe
 

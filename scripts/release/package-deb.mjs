@@ -89,6 +89,9 @@ const enginePart = [
   'dist/console',
   'build/Release/clustor.node',
   'data',
+  // `clustor init` makes its files from these.
+  'deploy/standby',
+  'deploy/systemd',
 ]
 
 const shells = {

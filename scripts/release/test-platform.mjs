@@ -98,17 +98,20 @@ function prepareBun() {
 
 /** Node.js and OpenSSL for Windows from conda-forge, in a Wine prefix of their own. @returns {Runtime} */
 function prepareWine() {
-  if (spawnSync('wine', ['--version']).status !== 0) {
-    stop('wine cannot be run: `apt-get install wine wine64`')
+  const { status, stdout } = spawnSync('wine', ['--version'], { encoding: 'utf8' })
+  if (status !== 0) stop('wine cannot be run: `apt-get install wine wine64`')
+  // Under Wine 8, V8 cannot reserve its memory, and Node.js aborts as it starts.
+  if (Number(/\d+/.exec(stdout)) < 10) {
+    stop(`Node.js 26 needs Wine 10 or newer, as in Debian 13; this is ${stdout.trim()}`)
   }
   const conda = path.join(folder, 'conda')
   if (!existsSync(path.join(conda, 'node.exe'))) {
     const from = ['--platform', 'win-64', '-c', 'conda-forge', '--no-deps']
-    inFolder('micromamba', 'create', '-qy', '-p', conda, ...from, 'nodejs=22', 'openssl=3')
+    inFolder('micromamba', 'create', '-qy', '-p', conda, ...from, 'nodejs=26', 'openssl=3')
   }
   const prefix = path.join(folder, 'wine')
   const launcher = ['env', `WINEPREFIX=${prefix}`, 'WINEDEBUG=-all', 'wine']
-  // Node.js refuses to start on Windows 7, which Wine 8 reports by default.
+  // This creates the prefix. Node.js needs Windows 10.
   run(launcher[0], [...launcher.slice(1), 'winecfg', '-v', 'win10'])
   // For the C++ tests. The addon takes the functions that node.exe exports.
   const library = 'libcrypto-3-x64.dll'

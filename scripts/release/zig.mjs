@@ -1,7 +1,7 @@
 // Cross-compilation with zig, which contains clang, lld, libc++ and the system headers of musl, macOS and Windows.
 
 import { execFile, spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import os from 'node:os'
 import path from 'node:path'
@@ -71,10 +71,10 @@ export async function buildAddon({ triple, systems, linkFlags }) {
   const compile = (/** @type {string[]} */ ...words) =>
     zig('c++', '-target', triple, ...compileFlags(), ...words)
   writeInputs(folder)
+  // zig's cache goes by content, so it can return a precompiled header whose source now has another modification time.
+  const header = ['-Xclang', '-fno-pch-timestamp', '-x', 'c++-header', 'standard.h']
   await Promise.all(
-    ['O3', 'Os'].map((level) =>
-      compile(`-${level}`, '-x', 'c++-header', 'standard.h', '-o', `${level}.pch`),
-    ),
+    ['O3', 'Os'].map((level) => compile(`-${level}`, ...header, '-o', `${level}.pch`)),
   )
 
   const fast = gypSettings.fastSources
@@ -150,8 +150,7 @@ function addonSources(systems) {
 }
 
 /**
- * Precompiling the standard headers saves two thirds of the time. clang rejects a precompiled header whose source has a
- * new modification time, so an unchanged file is not written again.
+ * Precompiling the standard headers saves two thirds of the time.
  * @param {string} folder
  */
 function writeInputs(folder) {
@@ -163,10 +162,7 @@ function writeInputs(folder) {
       '{ global: napi_register_module_v1; node_api_module_*; sqlite3_extension_init; local: *; };\n',
     'node-api.c': windowsImports(),
   }
-  for (const [name, text] of Object.entries(inputs)) {
-    const file = path.join(folder, name)
-    if (!existsSync(file) || readFileSync(file, 'utf8') !== text) writeFileSync(file, text)
-  }
+  for (const [name, text] of Object.entries(inputs)) writeFileSync(path.join(folder, name), text)
 }
 
 /**

@@ -7,7 +7,7 @@ import path from 'node:path'
 
 const require = createRequire(import.meta.url)
 /** What ava's entry point will export. */
-const { refs } = require(path.join(require.resolve('ava'), '../../lib/worker/state.cjs'))
+const { refs } = require(path.join(require.resolve('ava'), '../../lib/worker/state.js'))
 const ava = refs.runnerChain
 /** Bound before any test file can replace the clock. */
 const nowMs = performance.now.bind(performance)
@@ -66,8 +66,8 @@ function reportLeak(files) {
 }
 
 /**
- * Makes `import test from 'ava'` yield a function that only records its calls. ava has no public way to do this, and on Node.js 20
- * loaders do not reach worker threads, so the function is exchanged before the first import reads it.
+ * Makes `import test from 'ava'` yield a function that only records its calls. ava has no public way to do this,
+ * so the function is exchanged before the first import reads it.
  * @returns {Declaration[]} grows with each call
  */
 function recordDeclarations() {

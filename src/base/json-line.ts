@@ -1,4 +1,4 @@
-/** JSON allows U+0085, U+2028 and U+2029 in a string, but some readers end a line there, as `node:readline` does on Node.js 24. */
+/** JSON allows U+0085, U+2028 and U+2029 in a string, but some readers end a line there, as `node:readline` does. */
 
 /** Replaces these characters in a JSON text with escapes, which have the same meaning. */
 export const escapeLineSeparators = (json: string): string =>

@@ -2,7 +2,6 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { ClustorError, messageOf } from '../base/errors.js'
 import { Client } from '../client.js'
 import type { ClientOptions } from '../client.js'
-import { withTimeout } from './with-timeout.js'
 
 /** What one node says about a partition, or why it says nothing. */
 export type NodeView = ReachedNode | UnreachedNode
@@ -131,7 +130,7 @@ async function viewNode(
   identity: ClientOptions['identity'],
 ): Promise<NodeView> {
   try {
-    const limited = withTimeout(probeTimeoutMs, signal)
+    const limited = AbortSignal.any([signal, AbortSignal.timeout(probeTimeoutMs)])
     await using client = await Client.connect({
       endpoints: [endpoint],
       identity,

@@ -11,7 +11,6 @@ import type { CommandContext } from './context.js'
 import { assertSelfTest } from './self-test.js'
 import { tuneServerHeap } from './server-heap.js'
 import { keepMemoryTrimmed } from './trim-memory.js'
-import { compileSooner } from './v8-flags.js'
 import { openHostedNode, sayTroubles } from './hosted-node.js'
 
 /** How the node ends besides by a signal. */
@@ -83,11 +82,7 @@ async function openProgram(
       await node.ready().catch((error: unknown) => {
         if (!servesWithout(node, error)) throw error
       })
-      // Not earlier: compiling the code of the start itself would only delay it.
-      if (context.ownsProcess) {
-        compileSooner()
-        keepMemoryTrimmed()
-      }
+      if (context.ownsProcess) keepMemoryTrimmed()
       sayWhere(node.status(), config, json === true, context)
       watch = sayTroubles(node, logger)
     },

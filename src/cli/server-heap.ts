@@ -4,8 +4,9 @@ import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8'
 
 import { maySet, setUnlessGiven } from './v8-flags.js'
 
-/** Both halves together. In a smaller young generation, the Buffers of a batch live long enough to need a full collection. */
-const youngBytesMin = 8 * 2 ** 20
+/** One of the young generation's two halves of 4 MiB, less its page headers. In a smaller one, the Buffers of a batch live long
+ *  enough to need a full collection. */
+const semiSpaceBytesMin = 3.9 * 2 ** 20
 /** The garbage that the old generation may collect, within `growthPercents` of its live size. */
 const garbageBytes = 64 * 2 ** 20
 /** Dead Buffers count against that room, and each time that it is used up costs a full collection. */
@@ -48,7 +49,9 @@ function setYoungGrowth(factor: 1 | 2): void {
   setUnlessGiven('semi-space', `--semi-space-growth-factor=${factor}`)
 }
 
+/** `space_size` cannot tell, because it counts only the pages that are committed at the moment. */
 const isYoungSmall = (): boolean =>
   getHeapSpaceStatistics().some(
-    ({ space_name: name, space_size: bytes }) => name === 'new_space' && bytes < youngBytesMin,
+    ({ space_name: name, space_used_size: used, space_available_size: available }) =>
+      name === 'new_space' && used + available < semiSpaceBytesMin,
   )

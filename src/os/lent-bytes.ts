@@ -1,4 +1,4 @@
-/** Large buffers that are used again. Node.js 24 answers every few dozen MiB of new ones with a full collection of the host's heap.
+/** Large buffers that are used again. Node.js answers every few dozen MiB of new ones with a full collection of the host's heap.
  *
  *  Lent bytes are valid until the current callback of the event loop and all its microtasks have ended. Whoever needs them for longer,
  *  even for a `process.nextTick`, calls `hold`, and later `drop`. `surrender` makes them ordinary memory for ever, as user code needs
@@ -6,7 +6,7 @@
  *  `assertOwned` precedes their use (docs/explanation/large-writes.md). */
 import { viewOf } from '../base/bytes.js'
 import { invariant } from '../base/invariant.js'
-import { addSpare, canFree, free, spareBytesMax, takeSpare } from './spare-buffers.js'
+import { addSpare, free, spareBytesMax, takeSpare } from './spare-buffers.js'
 
 /** What a caller asks for: bytes that stay valid for ever, or ones that may be lent. */
 export type Ownership = 'keep' | 'borrow'
@@ -138,9 +138,7 @@ export function surrender(bytes: Uint8Array): void {
 }
 
 const isWorthFreeing = (bytes: Uint8Array): boolean =>
-  bytes.length >= lentBytesMin &&
-  (canFree || isChecking) &&
-  bytes.length === bytes.buffer.byteLength
+  bytes.length >= lentBytesMin && bytes.length === bytes.buffer.byteLength
 
 function currentLoanOf(bytes: Uint8Array): Loan | undefined {
   const loan = loans.get(bytes) ?? loans.get(bytes.buffer)

@@ -12,19 +12,13 @@ interface Spares {
   unusedCount: number
 }
 
-type Transferable = ArrayBufferLike & { transfer?(byteCount: number): unknown }
-
 const bySize = new Map<number, Spares>()
 let totalBytes = 0
 let isTrimming = false
 
-/** False on Node.js 20, whose minor collections free short-lived buffers anyway. */
-export const canFree = 'transfer' in ArrayBuffer.prototype
-
-/** Frees the memory at once where that is possible. Every view of it is then empty. */
+/** Frees the memory at once. Every view of it is then empty. */
 export function free({ buffer }: Uint8Array): void {
-  const memory: Transferable = buffer
-  if (memory.byteLength > 0) memory.transfer?.(0)
+  if (buffer.byteLength > 0 && 'transfer' in buffer) buffer.transfer(0)
 }
 
 export const spareBytes = (): number => totalBytes

@@ -1,6 +1,6 @@
 /** Authenticates and authorizes the requests of every HTTP and PostgreSQL listener, of the engine and of programs built on it. */
 import type { IncomingHttpHeaders } from 'node:http'
-import type { Server, Socket } from 'node:net'
+import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { ClustorError } from '../base/errors.js'
 import { keysOf, warnUnknown } from '../options/check.js'
@@ -136,7 +136,7 @@ export const isOnLoopback = ({ localAddress = '' }: Socket): boolean =>
   /^(::1$|(::ffff:)?127\.)/.test(localAddress)
 
 /** A missing address would prove nothing: a TCP socket that is closing has none either. */
-const isOnUnixSocket = (socket: Socket & { readonly server?: Server }): boolean =>
+const isOnUnixSocket = (socket: Socket): boolean =>
   socket.localAddress === undefined && typeof socket.server?.address() === 'string'
 
 function refusal(caller: Caller, call: GuardedCall): ClustorError {

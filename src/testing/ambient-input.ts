@@ -1,6 +1,9 @@
 /** Detects reads of the clock and of `Math.random`. Replicas in one process run within the same millisecond, so comparing them would
  *  miss most of these. */
 
+/** Absent in runtimes without `Temporal`. */
+const temporal = Reflect.get(globalThis, 'Temporal') as { Now: object } | undefined
+
 /** Runs a synchronous function, and names the first such call that it made. */
 export function watchAmbientInput<Value>(run: () => Value): { value: Value; used: string | null } {
   const { Date: RealDate } = globalThis
@@ -20,12 +23,20 @@ export function watchAmbientInput<Value>(run: () => Value): { value: Value; used
     },
     get: (target, key): unknown => (key === 'now' ? now : Reflect.get(target, key)),
   })
+  const realNow = temporal?.Now ?? {}
+  if (temporal !== undefined) {
+    temporal.Now = new Proxy(realNow, {
+      get: (target, key): unknown =>
+        noting(`Temporal.Now.${String(key)}()`, Reflect.get(target, key)),
+    })
+  }
   try {
     const value = run()
     return { value, used }
   } finally {
     globalThis.Date = RealDate
     Math.random = random
+    if (temporal !== undefined) temporal.Now = realNow
   }
 }
 

@@ -1,4 +1,4 @@
-/** Reads a stream of UTF-8 by lines. `node:readline` cannot: on Node.js 24 it also ends a line at U+2028 and U+2029. */
+/** Reads a stream of UTF-8 by lines. `node:readline` cannot: it also ends a line at U+2028 and U+2029. */
 import { keysOf, warnUnknown } from '../options/check.js'
 import { LineSplitter } from './input/lines.js'
 import type { Framed } from './input/records.js'

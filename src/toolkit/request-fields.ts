@@ -38,7 +38,7 @@ export interface CheckedRequest {
 
 /** What is used of Fastify's reply. */
 export interface CheckedReply {
-  /** The response of Node.js, whose headers also reach a stream. */
+  /** The underlying response of Node.js. A header that is set on it is also sent with a streamed reply. */
   readonly raw: { setHeader(name: string, value: string): unknown }
 }
 

@@ -36,7 +36,7 @@ function widthOf(text: string): number {
   if (/^[ -~]*$/.test(text)) return text.length
   if (unicodeWidth === undefined) {
     const require = createRequire(import.meta.url)
-    unicodeWidth = require('string-width') as typeof stringWidth
+    unicodeWidth = (require('string-width') as { default: typeof stringWidth }).default
   }
   return unicodeWidth(text)
 }

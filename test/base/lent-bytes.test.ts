@@ -14,7 +14,7 @@ import {
   partOf,
   surrender,
 } from '../../src/os/lent-bytes.js'
-import { canFree, spareBytes, spareBytesMax, trimSpares } from '../../src/os/spare-buffers.js'
+import { spareBytes, spareBytesMax, trimSpares } from '../../src/os/spare-buffers.js'
 
 const isAll = (bytes: Uint8Array, value: number): boolean =>
   bytes.length > 0 && bytes.every((byte) => byte === value)
@@ -95,7 +95,7 @@ test.serial('an adopted buffer is freed, unless it shares its memory', async (t)
 
   await nextTurn()
 
-  t.true(canFree ? own.length === 0 : isAll(own, overwrittenByte))
+  t.is(own.length, 0)
   t.true(isAll(shared, 1))
 })
 

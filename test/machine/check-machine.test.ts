@@ -15,6 +15,7 @@ let calls = 0
 const defects: Record<string, readonly [(state: State) => unknown, RegExp]> = {
   'the clock': [(state) => (state['late'] = Date.now() > 0), /calls Date\.now\(\)/],
   'a new Date': [() => new Date(), /calls new Date\(\)/],
+  'Temporal.Now': [() => Temporal.Now.timeZoneId(), /calls Temporal\.Now\.timeZoneId\(\)/],
   'Math.random': [() => Math.random() < 2, /calls Math\.random\(\)/],
   'a random id': [(state) => (state['id'] = randomUUID()), /different state/],
   'a variable outside the state': [() => calls++, /different result/],

@@ -46,9 +46,10 @@ function changeEverything(state: State): State {
 }
 
 test('console.log shows what a command has changed so far', (t) => {
+  // Node.js labels every proxy that it prints.
   const print = (state: State): string[] =>
     [state, ...Object.values(state)].map((each) =>
-      inspect(each, { depth: 5, breakLength: Infinity }),
+      inspect(each, { depth: 5, breakLength: Infinity }).replace(/Proxy\(|(?<=[\]}])\)/g, ''),
     )
   const expected = print(changeEverything(initial()))
 

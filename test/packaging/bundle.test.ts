@@ -8,8 +8,6 @@ import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { freeAddresses } from '../../src/cli/dev/free-ports.js'
 import { toClustorError } from '../../src/native/native-error.js'
 import { packageRoot } from '../house/project.js'
-import { hasDriver, neededDriver } from '../sqlite/fixtures/driver.js'
-import { testNeeding } from '../support/needs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 /** Uses the addon, the optional packages, the console's files and the package's version. */
@@ -34,13 +32,12 @@ const application = `
   main().catch((error) => console.log(error.code, error.message))`
 
 const database = `
-  import { createRequire } from 'node:module'
+  import { DatabaseSync } from 'node:sqlite'
   import { Node } from 'clustor'
   import { defineDatabase } from 'clustor/sqlite'
   async function main() {
     const { listen, clientListen } = JSON.parse(process.argv[2])
-    const Database = process.getBuiltinModule('node:sqlite')?.DatabaseSync ?? createRequire(${JSON.stringify(`${packageRoot}/`)})('better-sqlite3')
-    const shop = defineDatabase({ connect: (file) => new Database(file), queries: { two: (db) => db.prepare('SELECT 1 + 1 AS n').get().n } })
+    const shop = defineDatabase({ connect: (file) => new DatabaseSync(file), queries: { two: (db) => db.prepare('SELECT 1 + 1 AS n').get().n } })
     const node = await Node.open({ cluster: 'shop', nodeId: 'n1', dataDir: 'data', listen, clientListen, machines: { shop } })
     const { queries } = await node.replicate('shop', shop)
     console.log('answer', await queries.two(), node.partition('shop').status().databaseFile.format)
@@ -94,7 +91,7 @@ for (const format of ['cjs', 'esm'] as const) {
   })
 }
 
-testNeeding(neededDriver, hasDriver, 'a bundle opens a database on the page store', async (t) => {
+test('a bundle opens a database on the page store', async (t) => {
   const directory = temporaryDirectory(t)
   writeFileSync(path.join(directory, 'package.json'), '{ "name": "app" }')
   mkdirSync(path.join(directory, 'node_modules'))

@@ -36,13 +36,13 @@ export async function packedTarball(folder: string): Promise<string> {
   return packForThisMachine(folder)
 }
 
-/** An empty project in `parent`, with nothing installed yet; `node` is the program that it runs under this name. */
-export function emptyConsumer(parent: string, node = process.execPath): Consumer {
+/** An empty project in `parent`, with nothing installed yet. */
+export function emptyConsumer(parent: string): Consumer {
   const directory = path.join(parent, 'ein Verbraucher')
   const binaries = path.join(parent, 'bin')
   mkdirSync(directory)
   mkdirSync(binaries)
-  symlinkSync(node, path.join(binaries, 'node'))
+  symlinkSync(process.execPath, path.join(binaries, 'node'))
   symlinkSync('/bin/sh', path.join(binaries, 'sh'))
   symlinkSync(findOnPath('npm'), path.join(binaries, 'npm'))
   writeFileSync(path.join(directory, 'package.json'), '{ "private": true, "type": "module" }\n')

@@ -13,14 +13,12 @@ import { checkMachine, TestCluster, until } from '../../src/testing.js'
 import type { TestClusterOptions } from '../../src/testing.js'
 import { folderWith } from '../machine/fixtures/migration-folder.js'
 import { machineOn } from '../sqlite/fixtures/alter.js'
-import { connect, connectWithoutAddon, hasDriver, neededDriver } from '../sqlite/fixtures/driver.js'
+import { connect, connectWithoutAddon } from '../sqlite/fixtures/driver.js'
 import { defineNotes, newDirectory } from '../sqlite/fixtures/notes.js'
-import { testNeeding } from '../support/needs.js'
 import { told } from '../support/told.js'
 import { untilAccepted } from '../support/until-accepted.js'
 
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+const test = ava.serial
 
 const table = 'CREATE TABLE items (value);'
 const count = 'SELECT count(*) AS n FROM items'

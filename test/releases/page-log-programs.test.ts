@@ -11,13 +11,11 @@ import { sqlClient } from '../../src/sqlite.js'
 import { TestCluster, until } from '../../src/testing.js'
 import type { TestClusterOptions } from '../../src/testing.js'
 import { runInProcess } from '../cluster/in-process-command.js'
-import { connect, hasDriver, neededDriver } from '../sqlite/fixtures/driver.js'
+import { connect } from '../sqlite/fixtures/driver.js'
 import { newDirectory, notes, texts } from '../sqlite/fixtures/notes.js'
-import { testNeeding } from '../support/needs.js'
 import { currentHabits, habitsOf, legacyHabits } from './library-habits.js'
 
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+const test = ava.serial
 
 const patient = { requestTimeoutMs: 60_000 }
 const people = "CREATE TABLE people (born CHECK (born <= date('now')), seen)"

@@ -77,26 +77,3 @@ test('the addon compiles where the paths of Node.js, node-gyp and the package ha
 
   t.is(require(path.join(project, 'build/Release/clustor.node')), 42)
 })
-
-test('better-sqlite3 compiles where the paths of Node.js and the checkout have special characters', (t) => {
-  const driver = 'node_modules/better-sqlite3'
-  const ofDriver = ['binding.gyp', 'deps/common.gypi', 'deps/defines.gypi', 'deps/sqlite3.gyp', 'deps/copy.js']
-  const emptied = ['sqlite3/sqlite3.c', 'sqlite3/sqlite3.h', 'sqlite3/sqlite3ext.h', 'test_extension.c']
-  const { prefix, project, run } = prepare(
-    t,
-    [
-      ...["build-native.cjs", "build-sqlite.mjs", "steps.mjs", "process-group.mjs"].map((name) => `scripts/${name}`),
-      ...ofDriver.map((name) => `${driver}/${name}`),
-      'node_modules/node-gyp',
-    ],
-    {
-      ...Object.fromEntries(emptied.map((name) => [`${driver}/deps/${name}`, ''])),
-      [`${driver}/src/better_sqlite3.cpp`]: `#include <sqlite3.h>\n${addonSource}`,
-    },
-  )
-
-  // npm sets that variable where its configuration names the headers.
-  run('scripts/build-sqlite.mjs', { NODE_PATH: ownModules, npm_config_nodedir: prefix })
-
-  t.is(require(path.join(project, driver, 'build/Release/better_sqlite3.node')), 42)
-})

@@ -16,7 +16,6 @@ import type { NodeAddresses } from '../dev/dev-cluster.js'
 import type { Output } from '../output.js'
 import { hostedDatabases, hostedMachine } from '../sql/hosted-database.js'
 import { runTour, sampleFile, tourFile } from '../dev/tour.js'
-import { withTimeout } from '../with-timeout.js'
 
 interface DevFlags extends EncryptionFlags {
   readonly nodes: number
@@ -91,7 +90,8 @@ async function dev(flags: DevSettings, context: CommandContext): Promise<void> {
   const cluster = await createCluster(directory, keep, flags, context, failure, remarks)
   try {
     cluster.startAll()
-    const signal = withTimeout(readyTimeoutMs, context.signal, failure.signal)
+    const timeout = AbortSignal.timeout(readyTimeoutMs)
+    const signal = AbortSignal.any([context.signal, failure.signal, timeout])
     await waitForLeader(cluster.endpoints, partition, signal)
     remarks.show(file === null)
     if (file === null) await stay(cluster, directory, flags, context, failure)

@@ -8,7 +8,7 @@ import { defineDatabase } from '../../sqlite.js'
 import type { SqliteConnection } from '../../sqlite.js'
 import { unlessInterrupted } from '../connect.js'
 import type { CommandContext } from '../context.js'
-import { hasCompleteNodeSqlite, loadDriver } from './sqlite-file.js'
+import { loadDriver } from './sqlite-file.js'
 import type { Driver } from './sqlite-file.js'
 
 /** Its name in `machines`. */
@@ -22,12 +22,12 @@ interface Creation {
 const slowCreationMs = 10_000
 
 const driverAdvice =
-  'clustor start hosts databases only with a SQLite driver: run every node on Node.js 22.16 or later, or install better-sqlite3 beside clustor'
+  'clustor start hosts databases only with a SQLite driver: run every node on Node.js 26, or install better-sqlite3 beside clustor'
 
 /** Empty without a driver. The driver is loaded with the first database. */
 export function hostedDatabases(): NonNullable<NodeOptions['machines']> {
-  if (hasCompleteNodeSqlite()) return { [hostedMachine]: defineDatabase({}) }
-  if (!isInstalled('better-sqlite3') && !isBuiltin('node:sqlite')) return {}
+  if (isBuiltin('node:sqlite')) return { [hostedMachine]: defineDatabase({}) }
+  if (!isInstalled('better-sqlite3')) return {}
   let Database: Driver | undefined
   const connect = (path: string): SqliteConnection => new (Database ??= loadDriver().Database)(path)
   return { [hostedMachine]: defineDatabase({ connect }) }

@@ -1,5 +1,5 @@
 /** A SQLite file on the machine that runs the command. */
-import { createRequire, isBuiltin } from 'node:module'
+import { createRequire } from 'node:module'
 import path from 'node:path'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
@@ -9,13 +9,6 @@ import type { SqliteConnection } from '../../sqlite/driver/connection.js'
 import { quoteName } from '../../sqlite/driver/sql-statements.js'
 
 export type Driver = new (path: string, options?: object) => SqliteConnection
-
-/** Whether this Node.js has a `node:sqlite` that can return rows as arrays, and name their columns. The version tells, because
- *  loading the module prints a warning. */
-export function hasCompleteNodeSqlite(): boolean {
-  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number)
-  return isBuiltin('node:sqlite') && (major >= 24 || (major === 22 && minor >= 16))
-}
 
 /** The project's better-sqlite3, or else `node:sqlite`. @throws ERR_INVALID_ARGUMENT */
 export function loadDriver(): { readonly Database: Driver; readonly readOnly: object } {
@@ -32,7 +25,7 @@ export function loadDriver(): { readonly Database: Driver; readonly readOnly: ob
   const builtIn = process.getBuiltinModule('node:sqlite') as { DatabaseSync: Driver } | undefined
   if (builtIn !== undefined) return { Database: builtIn.DatabaseSync, readOnly: { readOnly: true } }
   const message =
-    'this command needs a SQLite driver; run it with Node.js 22.16 or later, or in a project that has better-sqlite3'
+    'this command needs a SQLite driver; run it with Node.js 26, or in a project that has better-sqlite3'
   throw new ClustorError('ERR_INVALID_ARGUMENT', message)
 }
 

@@ -168,9 +168,7 @@ function unknownMachine({ name, machine }: ControlPartition, machines: Machines)
   const known = Object.keys(machines).join(', ')
   // `clustor start` has the machine of this name only if it finds a driver.
   const advice =
-    machine === 'sql'
-      ? '. For clustor start, use Node.js 22.16 or later, or install better-sqlite3'
-      : ''
+    machine === 'sql' ? '. For clustor start, use Node.js 26, or install better-sqlite3' : ''
   const message = `partition ${name} needs the state machine ${machine}; this node has ${known}${advice}`
   return new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { partition: name, machine } })
 }

@@ -1,12 +1,12 @@
 import { monitorEventLoopDelay } from 'node:perf_hooks'
-import type { IntervalHistogram } from 'node:perf_hooks'
+import type { ELDHistogram } from 'node:perf_hooks'
 
 const windowMs = 60_000
 const resolutionMs = 20
 
 /** How late the event loop is, for its metric. `why` reports single stalls instead, which a percentile hides. */
 export class EventLoopLag {
-  #histogram: IntervalHistogram | null = null
+  #histogram: ELDHistogram | null = null
   #since = 0
   #before = 0
 
@@ -27,7 +27,7 @@ export class EventLoopLag {
     this.#histogram?.disable()
   }
 
-  start(): IntervalHistogram {
+  start(): ELDHistogram {
     if (this.#histogram !== null) return this.#histogram
     this.#since = performance.now()
     this.#histogram = monitorEventLoopDelay({ resolution: resolutionMs })
@@ -37,5 +37,5 @@ export class EventLoopLag {
 }
 
 /** The histogram counts the pause that the timer asked for, too. */
-const worstMs = (histogram: IntervalHistogram): number =>
+const worstMs = (histogram: ELDHistogram): number =>
   Math.max(0, Math.round(histogram.percentile(99) / 1e5) / 10 - resolutionMs)

@@ -1,6 +1,4 @@
 /** What a program and a node in a thread of its own say to each other: many messages at a time, since each costs both a turn. */
-import type { MessagePort, Worker } from 'node:worker_threads'
-
 import { ClustorError } from '../../base/errors.js'
 import type { ErrorCode, Outcome } from '../../base/errors.js'
 
@@ -72,17 +70,19 @@ export const packed = <Value>(value: Value): Value =>
     ? (Uint8Array.prototype.slice.call(value) as Value)
     : value
 
+/** A `MessagePort` or a `Worker`. */
+interface Port {
+  postMessage(value: unknown): void
+}
+
 /** Posts what was said in a turn as one message. */
 export class Outbox<Message> {
-  readonly #port: Pick<MessagePort | Worker, 'postMessage'>
+  readonly #port: Port
   readonly #unsendable: (message: Message, error: Error) => void
   #messages: Message[] = []
 
   /** @param unsendable hears of a message that holds what cannot cross, such as a function. */
-  constructor(
-    port: Pick<MessagePort | Worker, 'postMessage'>,
-    unsendable: (message: Message, error: Error) => void,
-  ) {
+  constructor(port: Port, unsendable: (message: Message, error: Error) => void) {
     this.#port = port
     this.#unsendable = unsendable
   }

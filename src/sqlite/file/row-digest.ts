@@ -17,9 +17,6 @@ const comparedTables = `pragma_table_list
     AND (name NOT GLOB 'sqlite_*' OR name = 'sqlite_sequence')
   ORDER BY name`
 
-/** Node.js 22.13 frees a statement that only its iterator refers to. */
-const runningStatements = new WeakMap<SqliteConnection, object>()
-
 /** The user's schema and rows as text. Equal databases may differ in their pages, and in the shadow tables of a virtual table.
  *  @param reader is in a read transaction. */
 export async function* rowChunks(
@@ -57,7 +54,6 @@ function* linesOf(reader: SqliteConnection, rules: Rules): Generator<string, voi
       : { source: `${quoteName(table)} NOT INDEXED`, keys: [] }
     const columns = [...new Set([...keys, ...names.map(quoteName)])]
     const statement = prepareOwn(reader, `SELECT ${select(columns)} FROM ${source}`)
-    runningStatements.set(reader, statement)
     for (const row of statement.iterate()) yield Object.values(row as object).join()
   }
 }

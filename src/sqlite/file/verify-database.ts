@@ -12,9 +12,6 @@ import { namesIn, scanOf } from '../driver/table-scan.js'
 const sliceBytes = 1024 * 1024
 const rowBytesMin = 512
 
-/** Node.js 22.13 frees a statement that only its iterator refers to. */
-const runningStatements = new WeakMap<SqliteConnection, object>()
-
 /** Reads every row, and compares each complete index on stored columns with its table.
  *  @param reader is in a read transaction. @throws StorageFault; what the driver throws; the reason of the signal. */
 export async function verifyDatabase(reader: SqliteConnection, signal: AbortSignal): Promise<void> {
@@ -64,7 +61,6 @@ function* select(
 ): Generator<unknown[], void> {
   const columns = expressions.map((expression, at) => `${expression} AS c${at}`)
   const statement = prepareOwn(reader, `SELECT ${columns.join()} FROM ${source}`)
-  runningStatements.set(reader, statement)
   for (const row of statement.iterate()) yield Object.values(row as object)
 }
 

@@ -39,7 +39,7 @@ interface Use {
   readonly scope: SqlWriteScope | null
   /** Null outside a migration. */
   readonly migration: MigrationSession | null
-  /** Node.js 22.13 frees a statement that only its iterator refers to. */
+  /** Those that are open. */
   iterators: Set<{ rows: Iterator<unknown>; readonly statement: DriverStatement }> | null
   savepoints: Savepoints | null
   /** The cached statements whose plans may depend on the time of this call. */

@@ -2,7 +2,6 @@ import { cpSync, existsSync, readFileSync, symlinkSync, writeFileSync } from 'no
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
-import Database from 'better-sqlite3'
 import { Client } from 'clustor/client'
 import { checkMachine, freePortRange, ProcessCluster, until } from 'clustor/testing'
 import { chromium } from 'playwright-core'
@@ -14,15 +13,6 @@ const executablePath = (process.env['PATH'] ?? '')
   .map((directory) => path.join(directory, 'chromium'))
   .find((file) => existsSync(file))
 const args = ['--disable-gpu', '--disable-background-networking', '--disable-component-update']
-
-function hasDriver(): boolean {
-  try {
-    new Database(':memory:').close()
-    return true
-  } catch {
-    return false
-  }
-}
 
 /** A copy of the example with an edited command, and a migration that rebuilds its table. */
 function nextVersion(root: string): string {
@@ -39,10 +29,9 @@ function nextVersion(root: string): string {
   return root
 }
 
-const withDriver = hasDriver() ? test : test.skip
-const withBrowser = executablePath === undefined ? test.skip : withDriver
+const withBrowser = executablePath === undefined ? test.skip : test
 
-withDriver('the job of a silent worker is retried (needs npm run build:sqlite)', async (t) => {
+test('the job of a silent worker is retried', async (t) => {
   await checkMachine(queue, async (machine) => {
     const { commands, queries } = machine
     const id = await commands.add('report')
@@ -60,7 +49,7 @@ withDriver('the job of a silent worker is retried (needs npm run build:sqlite)',
 })
 
 withBrowser(
-  'the page goes on while the leader is killed and a new version is deployed (needs npm run build:sqlite and chromium)',
+  'the page goes on while the leader is killed and a new version is deployed (needs chromium)',
   async (t) => {
     const cluster = new ProcessCluster(await ProcessCluster.prepare({ owner: t }))
     const port = await freePortRange(16)

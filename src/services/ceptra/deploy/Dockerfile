@@ -1,6 +1,6 @@
 # The image of ceptra.yaml, from the root of a checkout:
 #   docker build -f src/services/ceptra/deploy/Dockerfile -t ceptra .
-FROM docker.io/library/node:22-bookworm AS build
+FROM docker.io/library/node:26-bookworm AS build
 WORKDIR /opt/clustor
 COPY . .
 RUN npm ci --ignore-scripts --no-audit --no-fund \
@@ -9,7 +9,7 @@ RUN npm ci --ignore-scripts --no-audit --no-fund \
   && npm prune --omit=dev --ignore-scripts --no-audit --no-fund \
   && ln -sfn .. node_modules/clustor
 
-FROM docker.io/library/node:22-bookworm-slim
+FROM docker.io/library/node:26-bookworm-slim
 RUN install --directory --owner=1000 --group=1000 /var/lib/ceptra
 COPY --from=build /opt/clustor /opt/clustor
 RUN chmod +x /opt/clustor/dist/src/cli/main.js \
