@@ -27,13 +27,14 @@ const bodyBytesMax = 8 * 1024 * 1024
 /** A body of any other type counts as a stream once it has been arriving for so long. */
 const streamAfterMs = 1_000
 
-/** Unlike the default one, it does not give up on a silent server after five minutes. */
+/** Unlike the default one, it does not give up on a silent server after five minutes. It keeps to HTTP/1.1: over HTTP/2,
+ *  an answer has no status text, and the requests of all agents to a host would share one connection and fail together. */
 let dispatcher: Agent | undefined
 
 /** `fetch` over that dispatcher. It takes no `Request`. */
 export const networkFetch: typeof fetch = async (url, init) => {
   const undici = await import('undici')
-  dispatcher ??= new undici.Agent({ headersTimeout: 0, bodyTimeout: 0 })
+  dispatcher ??= new undici.Agent({ headersTimeout: 0, bodyTimeout: 0, allowH2: false })
   const options = { ...(init as object), dispatcher }
   return (await undici.fetch(url as URL, options)) as unknown as Response
 }

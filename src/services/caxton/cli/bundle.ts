@@ -42,6 +42,6 @@ export async function bundle(
 /** Keeps what a stack trace needs, and leaves out where the author's packages are installed. */
 function trimSourceMap(text: string): string {
   const { version, sources, mappings } = JSON.parse(text) as SourceMapPayload
-  const files = sources.map((file) => file.replace(/^.*\/node_modules\//, 'node_modules/'))
+  const files = sources.map((file) => file?.replace(/^.*\/node_modules\//, 'node_modules/'))
   return jsonLine({ version, sources: files, names: [], mappings }).trimEnd()
 }

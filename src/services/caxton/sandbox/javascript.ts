@@ -169,7 +169,10 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
       engine.call('answer', String(call), rest, this.#advance(at), String(outlivesFailure))
       const result = settle(engine)
       // `#run` reports the limit in place of the error that it has caused.
-      if ((engine.memory.isExhausted || this.isOverdue()) && 'failure' in JSON.parse(result))
+      if (
+        (engine.memory.isExhausted || this.isOverdue()) &&
+        'failure' in (JSON.parse(result) as object)
+      )
         throw new Error('it exceeded a limit')
       return this.#progress(result)
     })

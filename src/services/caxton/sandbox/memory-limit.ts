@@ -52,7 +52,7 @@ function limitedTables(content: Buffer): Buffer {
   return Buffer.from(body)
 }
 
-/** So do the structs and arrays that newer versions of Node.js offer. */
+/** So do garbage-collected structs and arrays. */
 function assertPlainTypes(content: Buffer): void {
   const refusal = 'it uses garbage-collected types, whose memory cannot be limited'
   const skipTypes = (offset: number): number => {

@@ -306,7 +306,7 @@ export class WorkerPool {
       member.pending.delete(outcome.id)
     })
     // A worker that ends by itself, for example out of memory, is the fault of the turn that ran.
-    worker.on('error', (error) => this.#lose(member, error.message))
+    worker.on('error', (error: Error) => this.#lose(member, error.message))
     worker.on('exit', () => this.#lose(member, 'its worker ended'))
     this.#members.add(member)
     return member

@@ -17,6 +17,12 @@ async function withStoppedFollower(t: ExecutionContext) {
   const partition = await node.whenOpen('default')
   await partition.propose(Buffer.from('first'))
   const [stopped = '', running = ''] = cluster.names.filter((name) => name !== id)
+  // One follower is enough to commit, so the other may not have answered yet.
+  await until(async () => {
+    const { peers, commitIndex } = partition.status()
+    const isConnected = (await node.cluster.nodes()).every((row) => row.isConnected)
+    return isConnected && peers.every(({ matchIndex }) => matchIndex >= commitIndex)
+  })
   await cluster.stop(stopped)
   await until(async () => (await node.cluster.nodes()).some(({ isConnected }) => !isConnected))
   return { host: { id, node, partition } as unknown as Host, partition, stopped, running }

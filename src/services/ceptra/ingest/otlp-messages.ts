@@ -86,7 +86,8 @@ function readerOf(body: Buffer): protobuf.Reader {
       if (++count > 4 * messagesMax) throw tooMany()
       return read()
     }
-  reader.uint32 = counting(reader.uint32.bind(reader))
+  reader.tag = counting(reader.tag.bind(reader))
+  reader.size = counting(reader.size.bind(reader))
   reader.uint64 = counting(reader.uint64.bind(reader))
   return reader
 }

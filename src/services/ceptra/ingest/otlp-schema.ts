@@ -2,9 +2,12 @@ const severities = ['TRACE', 'DEBUG', 'INFO', 'WARN', 'ERROR', 'FATAL']
   .flatMap((level) => [level, `${level}2`, `${level}3`, `${level}4`])
   .map((name, position) => `SEVERITY_NUMBER_${name} = ${position + 1};`)
 
-/** The fields of OTLP 1 that ceptra reads or writes, under their numbers in the protocol. A decoder skips all others. */
+/** The fields of OTLP 1 that ceptra reads or writes, under their numbers in the protocol. A decoder skips all others.
+ *  It is an edition, because for proto3 the decoder drops whatever looks like a default: a sum of 0, or an invalid time of "". */
 export const otlpSchema = `
-syntax = "proto3";
+edition = "2023";
+// One log line that is not UTF-8 must not lose its whole batch.
+option features.utf8_validation = NONE;
 
 message AnyValue {
   oneof value {
@@ -80,27 +83,27 @@ message HistogramPoint {
   fixed64 start_time_unix_nano = 2;
   fixed64 time_unix_nano = 3;
   fixed64 count = 4;
-  optional double sum = 5;
+  double sum = 5;
   repeated fixed64 bucket_counts = 6;
   repeated double explicit_bounds = 7;
   repeated KeyValue attributes = 9;
   uint32 flags = 10;
-  optional double min = 11;
-  optional double max = 12;
+  double min = 11;
+  double max = 12;
 }
 message ExponentialPoint {
   repeated KeyValue attributes = 1;
   fixed64 start_time_unix_nano = 2;
   fixed64 time_unix_nano = 3;
   fixed64 count = 4;
-  optional double sum = 5;
+  double sum = 5;
   sint32 scale = 6;
   fixed64 zero_count = 7;
   Buckets positive = 8;
   Buckets negative = 9;
   uint32 flags = 10;
-  optional double min = 12;
-  optional double max = 13;
+  double min = 12;
+  double max = 13;
   double zero_threshold = 14;
 }
 message Buckets { sint32 offset = 1; repeated uint64 bucket_counts = 2; }

@@ -1,3 +1,5 @@
+// The version is pinned, because replicas and replays must agree on which patterns are valid. 2.14 refuses more than 250 nested
+// groups and accepts `[[:]]`, so a newer one needs a feature gate.
 import { RE2JS } from 're2js'
 
 const patternsMax = 1_000

@@ -22,7 +22,7 @@ export class EngineThread {
     this.#worker.on('message', (reply: Reply) => {
       this.#answer(reply)
     })
-    this.#worker.on('error', (error) => {
+    this.#worker.on('error', (error: Error) => {
       this.#end(error)
     })
     this.#worker.on('exit', () => {

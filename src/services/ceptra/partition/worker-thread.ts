@@ -112,8 +112,5 @@ parentPort?.on('message', ({ id, call, argument }: Request) => {
     reply = { id, fault: messageOf(error) }
   }
   const moved = call === 'save' ? (reply.result as ReturnType<Calls['save']> | undefined) : []
-  parentPort?.postMessage(
-    reply,
-    moved?.map(({ buffer }) => buffer),
-  )
+  parentPort?.postMessage(reply, moved?.map(({ buffer }) => buffer) ?? [])
 })

@@ -2,6 +2,8 @@ import test from 'ava'
 import { digestOf } from '../engine/codec.js'
 import { decodeEntry, encodeEntry } from '../engine/entries.js'
 import { otlpEvents } from '../ingest/otlp.js'
+import { compileBundle } from '../language/bundle.js'
+import { matchesPattern } from '../language/pattern.js'
 import { Fleet, range } from './support/fleet.js'
 import { counter, forDataPoints, gauge, point, resourceOf } from './support/otlp.js'
 import { bundleOf } from './support/rules.js'
@@ -42,4 +44,12 @@ test('shared series and wrong clocks of release b498c75f replay to the state tha
     digestOf(fleet.partition),
     '79692f4b6d34479db709e59a3d5cc133981d0e094810638d75bdbbfbf0704198',
   )
+})
+
+test('a regular expression is valid exactly if it was in earlier releases', (t) => {
+  const deep = `${'('.repeat(300)}a${')'.repeat(300)}`
+
+  t.notThrows(() => compileBundle(bundleOf([`name: r, when: 'payload.host.matches("${deep}")'`])))
+  t.true(matchesPattern('a', deep))
+  t.throws(() => matchesPattern(':]', '[[:]]'))
 })

@@ -59,7 +59,7 @@ class CratonEventStore {
     { evolve, initialState, read }: AggregateStreamOptions<State, EventType>,
   ): Promise<AggregateStreamResult<State>> {
     const { events, ...rest } = await this.readStream<EventType>(stream, read as ReadOptions)
-    const state = events.reduce((before, event) => evolve(before, event as never), initialState())
+    const state = events.reduce((before, event) => evolve(before, event), initialState())
     // The version of the state, so that an append after a partial read conflicts.
     const isPartial = read?.to !== undefined || read?.maxCount !== undefined
     const partialVersion = events.at(-1)?.metadata.streamPosition ?? 0n

@@ -104,7 +104,7 @@ export class Encoding {
 
 function charactersOf(label: string): string {
   const all = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte))
-  // The Encoding Standard takes `latin1` for Windows-1252. Some versions of Node.js decode the latter correctly only as a stream.
+  // The Encoding Standard takes `latin1` for Windows-1252.
   if (label === 'latin1') return all.toString('latin1')
-  return new TextDecoder(label).decode(all, { stream: true })
+  return new TextDecoder(label).decode(all)
 }

@@ -90,7 +90,7 @@ export class AppendFile {
   readEntries(offset: number, bytes: number): Buffer {
     const start = offset - (offset % windowBytes)
     const end = offset + bytes - start
-    // A window costs more than an entry, and the records of a stream are often far apart.
+    // Read a whole window only at its second use in a row: the records of a stream are often far apart.
     const isNear = start === this.#lastStart
     this.#lastStart = start
     if (!isNear || end > windowBytes) return this.read(offset, bytes)

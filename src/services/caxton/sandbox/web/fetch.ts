@@ -13,7 +13,8 @@ type Init = RequestInit & { readonly retry?: unknown; readonly timeoutMs?: unkno
 
 /** Some HTTP libraries pass on an option of theirs that has the same name. */
 const isOwnRetry = (given: unknown): boolean =>
-  given === false || ['attempts', 'delayMs', 'delayMsMax'].some((name) => name in Object(given))
+  given === false ||
+  ['attempts', 'delayMs', 'delayMsMax'].some((name) => name in (Object(given) as object))
 
 class Request extends Body {
   readonly url: string

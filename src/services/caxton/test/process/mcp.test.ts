@@ -107,18 +107,16 @@ test('an A2A agent and an MCP server elsewhere become agents by their URLs', asy
   )
 })
 
-/** The scenarios need a newer Node.js than this package does. Both stay in the cache between runs. @returns their command. */
+/** The scenarios stay in the cache between runs. @returns their command. */
 async function installScenarios(): Promise<string[]> {
-  const [version, runtime] = ['0.1.16', `node-linux-${process.arch}`]
+  const version = '0.1.16'
   const folder = path.join(
     process.env.XDG_CACHE_HOME ?? path.join(homedir(), '.cache'),
     'clustor',
     `mcp-conformance-${version}`,
   )
-  const command = [`${runtime}/bin/node`, '@modelcontextprotocol/conformance/dist/index.js'].map(
-    (file) => path.join(folder, 'node_modules', file),
-  )
-  if (!command.every(existsSync)) {
+  const program = path.join(folder, 'node_modules/@modelcontextprotocol/conformance/dist/index.js')
+  if (!existsSync(program)) {
     await run([
       'npm',
       'install',
@@ -126,9 +124,8 @@ async function installScenarios(): Promise<string[]> {
       folder,
       '--ignore-scripts',
       '--no-audit',
-      `${runtime}@24`,
       `@modelcontextprotocol/conformance@${version}`,
     ])
   }
-  return command
+  return [process.execPath, program]
 }

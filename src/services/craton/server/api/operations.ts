@@ -9,7 +9,7 @@ export interface Operation {
   readonly query?: Readonly<Record<string, string>>
   /** Those of them that may be given several times. */
   readonly repeatable?: readonly string[]
-  /** Its other fields get a warning. */
+  /** The known fields of the request body. Any other field gets a warning. */
   readonly body?: FieldSchema
   readonly answer?: object
   /** JSON when absent. */

@@ -9,12 +9,18 @@ import type { Attributes, Span, Tracer } from '@opentelemetry/api'
 import { W3CTraceContextPropagator } from '@opentelemetry/core'
 import type { ExportResult } from '@opentelemetry/core'
 import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http'
-import { detectResources, envDetector, resourceFromAttributes } from '@opentelemetry/resources'
-import { BasicTracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace-base'
-import type { SpanExporter } from '@opentelemetry/sdk-trace-base'
+import {
+  detectResources,
+  resourceAttributesEnvDetector,
+  resourceFromAttributes,
+  serviceNameEnvDetector,
+} from '@opentelemetry/resources'
+import { BatchSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
+import type { SpanExporter } from '@opentelemetry/sdk-trace'
 import type { FastifyReply } from 'fastify'
 import { version } from '../../core/version.js'
 import type { Logger } from './log.js'
+import { exportLimitsFromEnv, samplerFromEnv, spanLimitsFromEnv } from './otel-variables.js'
 
 /** A span that has begun. Times are those of `performance.now()`. */
 export interface OpenSpan {
@@ -32,7 +38,7 @@ const closeMs = 2_000
 export class OtlpTracer {
   /** Why the last export failed; null if it succeeded. */
   problem: string | null = null
-  readonly #provider: BasicTracerProvider
+  readonly #provider: TracerProvider
   readonly #tracer: Tracer
   readonly #propagator = new W3CTraceContextPropagator()
   readonly #logger: Logger
@@ -51,9 +57,12 @@ export class OtlpTracer {
       shutdown: () => otlp.shutdown(),
     }
     const own = resourceFromAttributes({ 'service.name': 'craton', 'service.version': version })
-    this.#provider = new BasicTracerProvider({
-      resource: own.merge(detectResources({ detectors: [envDetector] })),
-      spanProcessors: [new BatchSpanProcessor(exporter, batching)],
+    const detectors = [resourceAttributesEnvDetector, serviceNameEnvDetector]
+    this.#provider = new TracerProvider({
+      resource: own.merge(detectResources({ detectors })),
+      sampler: samplerFromEnv(),
+      spanLimits: spanLimitsFromEnv(),
+      spanProcessors: [new BatchSpanProcessor({ exporter, ...batching, ...exportLimitsFromEnv() })],
     })
     this.#tracer = this.#provider.getTracer('craton', version)
   }

@@ -6,7 +6,7 @@ import type { OpenSpan, OtlpTracer } from './otlp-tracer.js'
 
 export type { OpenSpan } from './otlp-tracer.js'
 
-const packages = ['api', 'core', 'exporter-trace-otlp-http', 'resources', 'sdk-trace-base']
+const packages = ['api', 'core', 'exporter-trace-otlp-http', 'resources', 'sdk-trace']
   .map((name) => `@opentelemetry/${name}`)
   .join(' ')
 

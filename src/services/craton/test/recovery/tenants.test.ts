@@ -111,12 +111,15 @@ test('a node that installs a snapshot says so, and does not deny its tenants', a
   const at = { index: log.durableIndex() }
   const chunks: Uint8Array[] = []
   for await (const chunk of log.snapshot(at)) chunks.push(chunk)
+  const snapshot = Buffer.concat(chunks)
+  const headBytes = snapshot.indexOf('\n') + 1
   let resume = (): void => undefined
   const resumed = new Promise<void>((resolve) => (resume = resolve))
+  // After its head, the state is empty until the rest arrives.
   const slowly = async function* (): AsyncGenerator<Uint8Array> {
-    yield* chunks.slice(0, 1)
+    yield snapshot.subarray(0, headBytes)
     await resumed
-    yield* chunks.slice(1)
+    yield snapshot.subarray(headBytes)
   }
 
   const installed = log.restore(slowly(), at)
