@@ -3,6 +3,7 @@
 import { deserialize, serialize } from 'node:v8'
 
 import { copyBytes, isBytes } from '../base/values.js'
+import { keepBytes } from './kept-bytes.js'
 import { jsonOf } from './result.js'
 import { resultGone } from './sessions.js'
 
@@ -12,11 +13,13 @@ const depthMax = 32
 const objectsMax = 10_000
 const notPlain = Symbol('not plain data')
 
+type CopyBytes = (bytes: Uint8Array) => Uint8Array
+
 /** What the session table stores for a result: data that a snapshot preserves and whose JSON text is that of the result.
  *  `resultGone` if there is no such data. */
 export function keepResult(result: unknown): unknown {
   if (!isObject(result)) return result
-  const copy = copyPlain(result)
+  const copy = copyPlain(result, keepBytes)
   return copy === notPlain ? cloneOf(result) : copy
 }
 
@@ -36,19 +39,24 @@ export function repeatedResult(kept: unknown): unknown {
 const isObject = (value: unknown): value is object =>
   (typeof value === 'object' && value !== null) || typeof value === 'function'
 
-function copyPlain(value: unknown): unknown {
+function copyPlain(value: unknown, copyOf: CopyBytes = copyBytes): unknown {
   if (!isObject(value)) return value
-  if (isBytes(value)) return copyBytes(value)
+  if (isBytes(value)) return copyOf(value)
   try {
-    return copyObject(value, depthMax, { objectsLeft: objectsMax })
+    return copyObject(value, depthMax, { objectsLeft: objectsMax }, copyOf)
   } catch {
     // A getter threw.
     return notPlain
   }
 }
 
-function copyObject(value: object, depthLeft: number, budget: { objectsLeft: number }): unknown {
-  if (isBytes(value)) return copyBytes(value)
+function copyObject(
+  value: object,
+  depthLeft: number,
+  budget: { objectsLeft: number },
+  copyOf: CopyBytes,
+): unknown {
+  if (isBytes(value)) return copyOf(value)
   if (depthLeft === 0 || --budget.objectsLeft < 0) return notPlain
   const prototype: unknown = Object.getPrototypeOf(value)
   if (prototype === Date.prototype) return new Date(value as Date)
@@ -58,7 +66,7 @@ function copyObject(value: object, depthLeft: number, budget: { objectsLeft: num
     const member = copy[key]
     if (typeof member === 'symbol') return notPlain
     if (!isObject(member)) continue
-    const copied = copyObject(member, depthLeft - 1, budget)
+    const copied = copyObject(member, depthLeft - 1, budget, copyOf)
     if (copied === notPlain) return notPlain
     copy[key] = copied
   }

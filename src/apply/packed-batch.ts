@@ -5,6 +5,7 @@ import { asIndex, asTerm } from '../base/ids.js'
 import type { LogIndex } from '../base/ids.js'
 import { readUint32, writeUint32 } from '../base/integers.js'
 import { copyBytes } from '../base/values.js'
+import { allocateKept, keepBytes } from './kept-bytes.js'
 import type { Results } from './sessions.js'
 import type { CommittedEntry } from './state-machine.js'
 
@@ -113,27 +114,35 @@ export class PackedResults implements Results {
   /** A copy of one result. */
   at(position: number): Uint8Array {
     const long = this.#long?.get(position)
-    if (long !== undefined) return copyBytes(long)
-    const start = this.startOf(position)
-    const copy = allocateBytes(this.startOf(position + 1) - start)
-    placeRange(copy, 0, this.bytes, start, start + copy.length)
-    return copy
+    return long === undefined ? this.#copyInline(position, allocateBytes) : copyBytes(long)
   }
 
   /** A copy of `count` results that outlives the batch, and keeps none of the others alive. */
   keep(position: number, count: number): Results {
-    if (count === 1) return [this.at(position)]
+    if (count === 1) return [this.#keepOne(position)]
     if (this.#long !== null) {
-      return Array.from({ length: count }, (_, at) => this.at(position + at))
+      return Array.from({ length: count }, (_, at) => this.#keepOne(position + at))
     }
     const [start, end] = [this.startOf(position), this.startOf(position + count)]
     const tableBytes = 4 * (count + 1)
-    const kept = allocateBytes(tableBytes + end - start)
+    const kept = allocateKept(tableBytes + end - start)
     for (let at = 0; at <= count; at++) {
       writeUint32(kept, 4 * at, tableBytes + this.startOf(position + at) - start)
     }
     placeRange(kept, tableBytes, this.bytes, start, end)
     return new KeptBytes(kept)
+  }
+
+  #keepOne(position: number): Uint8Array {
+    const long = this.#long?.get(position)
+    return long === undefined ? this.#copyInline(position, allocateKept) : keepBytes(long)
+  }
+
+  #copyInline(position: number, allocate: (byteCount: number) => Buffer): Buffer {
+    const start = this.startOf(position)
+    const copy = allocate(this.startOf(position + 1) - start)
+    placeRange(copy, 0, this.bytes, start, start + copy.length)
+    return copy
   }
 }
 

@@ -67,8 +67,9 @@ export class MergedWrite {
       if (truncateFrom <= this.firstIndex) this.#truncateFrom = truncateFrom
       this.#entries.length = truncateFrom - this.firstIndex
     }
+    // A copy in Node's shared pool would keep the replaced values beside it alive.
     for (const entry of entries)
-      this.#entries.push({ ...entry, payload: Buffer.from(entry.payload) })
+      this.#entries.push({ ...entry, payload: new Uint8Array(entry.payload) })
     this.#hardState = change.hardState ?? this.#hardState
     this.#metadata = change.metadata ?? this.#metadata
     this.#bytes += bytes
