@@ -2,7 +2,7 @@
 # scripts/build-native.cjs groups the files of native/sources.txt and native/binding into translation units.
 #
 # Several targets, because gyp has no flags for single files: the files that every append, every put or every byte of a recovery goes
-# through are compiled for speed, the rest for size (docs/guide/packaging.md, "Size").
+# through are compiled for speed, the rest for size (docs/reference/packaging.md, "Size").
 {
   'variables': {
     'fast_list': [

@@ -10,9 +10,9 @@ import type { PeerName } from './settings.js'
 /** Loaded packages of peers, by name; each as `require` gives it. */
 export type PeerModules = ReadonlyMap<PeerName, unknown>
 
-/** Lines of the packages that run on Node.js 20. */
+/** The major version of each package. */
 const peerVersions: Readonly<Partial<Record<PeerName, string>>> = {
-  'better-sqlite3': '12',
+  'better-sqlite3': '13',
   'classic-level': '3',
   lmdb: '3',
 }

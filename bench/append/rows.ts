@@ -1,5 +1,5 @@
 import { optionTable } from '../../src/config/options.js'
-import { median } from '../cluster/statistics.js'
+import { median, spread } from '../cluster/statistics.js'
 import { latencyShares, type AppendFigures } from './closed-loop.js'
 import type { AppendLoad, AppendLogOptions, AppendSubject } from './settings.js'
 
@@ -38,6 +38,8 @@ export interface AppendRow extends AppendLoad {
   /** Whether appends block their thread (`appendSync`). */
   readonly blocking: boolean | null
   readonly appendsPerSecond: number
+  /** The rates of the slowest and the fastest round. */
+  readonly appendsPerSecondRange: { readonly min: number; readonly max: number }
   readonly p50Us: number
   readonly p99Us: number
   readonly mainThreadCpuUsPerAppend: number | null
@@ -132,11 +134,15 @@ function rowOf(group: SampleGroup): AppendRow {
     share,
     us: medianOf(({ latenciesUs }) => latenciesUs[position] ?? null) ?? 0,
   }))
+  const { median: appendsPerSecond, ...appendsPerSecondRange } = spread(
+    group.map(({ figures }) => figures.appendsPerSecond),
+  )
   return {
     name: subject.name,
     ...optionsOf(subject),
     ...load,
-    appendsPerSecond: medianOf(({ appendsPerSecond }) => appendsPerSecond) ?? 0,
+    appendsPerSecond,
+    appendsPerSecondRange,
     p50Us: medianOf(p50Us) ?? 0,
     p99Us: medianOf(({ latenciesUs }) => latenciesUs[latencyShares.indexOf(0.99)] ?? null) ?? 0,
     mainThreadCpuUsPerAppend: medianOf(({ mainThreadCpuUsPerAppend: us }) => us),

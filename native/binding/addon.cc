@@ -18,7 +18,7 @@ namespace clustor {
 namespace {
 
 // Counted up when a function of the addon changes; the loader compares it with its own.
-constexpr int kInterfaceVersion = 20;
+constexpr int kInterfaceVersion = 21;
 
 // Only glibc has this function, and only glibc keeps much freed memory.
 void TrimMemory(const Napi::CallbackInfo&) {

@@ -6,6 +6,10 @@
 
 namespace clustor {
 
+// Gives each task of the calling thread a thread of its own. `sqlite3` can occupy all of libuv's
+// with calls that wait for a mount, and so for these tasks.
+inline thread_local bool avoids_thread_pool = false;
+
 // Runs Execute of the worker, then OnOK on the JavaScript thread; the worker deletes itself.
 void Run(Napi::Env env, Napi::AsyncWorker* worker);
 

@@ -30,6 +30,9 @@ class HoldingFile final : public File {
   StatusOr<size_t> ReadAt(uint64_t offset, std::span<std::byte> into) override {
     return file_->ReadAt(offset, into);
   }
+  CachedRead ReadIfCached(uint64_t offset, std::span<std::byte> into) override {
+    return file_->ReadIfCached(offset, into);
+  }
   Status SyncData() override {
     while (Exists(hold_)) SleepMs(kPollMs);
     return file_->SyncData();

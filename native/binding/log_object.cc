@@ -169,6 +169,7 @@ Napi::Function LogObject::Class(Napi::Env env, std::vector<PropertyDescriptor> m
                      InstanceMethod<&LogObject::QueuedFrames>("queuedFrames"),
                      InstanceMethod<&LogObject::CommitThrough>("commitThrough"),
                      InstanceMethod<&LogObject::Read>("read"),
+                     InstanceMethod<&LogObject::ReadIfCached>("readIfCached"),
                      InstanceMethod<&LogObject::TruncatePrefix>("truncatePrefix"),
                      InstanceMethod<&LogObject::TrimOnClose>("trimOnClose"),
                      InstanceMethod<&LogObject::ReleaseUnused>("releaseUnused"),
@@ -375,6 +376,13 @@ Napi::Value LogObject::Read(const Napi::CallbackInfo& info) {
                                     [&] { return handle->log().Read(first, last, max, memory); });
       },
       [buffer](Napi::Env task_env, FrameRead& read) { return buffer->ToResult(task_env, read); });
+}
+
+Napi::Value LogObject::ReadIfCached(const Napi::CallbackInfo& info) {
+  const Napi::Env env = info.Env();
+  const auto index = ToPosition(info[0]);
+  const std::optional<FrameRead> read = index ? handle_->log().ReadIfCached(*index) : std::nullopt;
+  return read ? FromBytes(env, read->frames) : env.Null();
 }
 
 Napi::Value LogObject::TruncatePrefix(const Napi::CallbackInfo& info) {

@@ -41,6 +41,7 @@ class LogObject final : public Napi::ObjectWrap<LogObject> {
   Napi::Value QueuedFrames(const Napi::CallbackInfo& info);
   Napi::Value CommitThrough(const Napi::CallbackInfo& info);
   Napi::Value Read(const Napi::CallbackInfo& info);
+  Napi::Value ReadIfCached(const Napi::CallbackInfo& info);
   Napi::Value TruncatePrefix(const Napi::CallbackInfo& info);
   Napi::Value ReleaseUnused(const Napi::CallbackInfo& info);
   Napi::Value Prove(const Napi::CallbackInfo& info);

@@ -31,6 +31,10 @@ class ClosingEnv::ClosableFile final : public File {
     const std::shared_ptr<File> file = file_.lock();
     return file ? file->ReadAt(offset, into) : Closed();
   }
+  CachedRead ReadIfCached(uint64_t offset, std::span<std::byte> into) override {
+    const std::shared_ptr<File> file = file_.lock();
+    return file ? file->ReadIfCached(offset, into) : CachedRead::kUnknown;
+  }
   Status SyncData() override {
     const std::shared_ptr<File> file = file_.lock();
     return file ? file->SyncData() : Closed();

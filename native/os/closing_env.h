@@ -19,7 +19,7 @@ class ClosingEnv final : public EnvWrapper {
 
   StatusOr<std::unique_ptr<File>> OpenFile(const std::string& path, OpenMode mode) override;
   // Closes the files that are open for writing, each as soon as no call uses it; later calls fail
-  // with kClosed. Files that are opened for reading close when their read ends.
+  // with kClosed. Files that are opened for reading are closed by their readers.
   void CloseFiles() EXCLUDES(mutex_);
 
  private:

@@ -34,6 +34,13 @@ Status SyncFileData(int fd, const std::string& path) { return FullSync(fd, path)
 
 Status SyncDirectoryFile(int fd, const std::string& path) { return FullSync(fd, path); }
 
+bool PrepareCachedReads(int) { return false; }
+
+ssize_t ReadFileIfCached(int, uint64_t, std::span<std::byte>) {
+  errno = ENOSYS;
+  return -1;
+}
+
 // There is no such call.
 Status StartFileWriteback(int, uint64_t, uint64_t, const std::string&) { return Status::Ok(); }
 

@@ -17,6 +17,13 @@
 
 namespace clustor {
 
+// The result of File::ReadIfCached. Unless it is kRead, ReadAt gives the bytes or the error.
+enum class CachedRead : uint8_t {
+  kRead,       // All bytes were read.
+  kWouldWait,  // Some are not in memory. The system may have begun to fetch them.
+  kUnknown,    // The system cannot tell, the file ends within the range, or the call failed.
+};
+
 // An open file. Closes on destruction (the log never relies on close for durability).
 class File {
  public:
@@ -37,6 +44,9 @@ class File {
   virtual Status StartWriteback(uint64_t, uint64_t) { return Status::Ok(); }
   // Fills `into` from offset; returns how many bytes there were, less only at the end of the file.
   virtual StatusOr<size_t> ReadAt(uint64_t offset, std::span<std::byte> into) = 0;
+  // Fills `into` from offset if that needs no wait for the disk. Otherwise its content is
+  // undefined. Only Linux can tell, and not on every file system.
+  virtual CachedRead ReadIfCached(uint64_t, std::span<std::byte>) { return CachedRead::kUnknown; }
   // fdatasync, or what brings bytes to the disk on this system. Never retried: after a failure the
   // state of unsynced bytes is unknown for good.
   virtual Status SyncData() = 0;

@@ -1,5 +1,7 @@
 #include <fcntl.h>
 #include <sys/statfs.h>
+#include <sys/syscall.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -11,6 +13,25 @@ namespace clustor {
 Status SyncFileData(int fd, const std::string& path) {
   if (fdatasync(fd) != 0) return Status::FromErrno(errno, "fdatasync", path);
   return Status::Ok();
+}
+
+// An update of the access time can wait for the journal. Only the file's owner may turn it off, and
+// reads work without that.
+bool PrepareCachedReads(int fd) {
+  const int flags = fcntl(fd, F_GETFL);
+  // A direct read always waits for the disk.
+  if (flags == -1 || (flags & O_DIRECT) != 0) return false;
+  fcntl(fd, F_SETFL, flags | O_NOATIME);
+  return true;
+}
+
+// Older C libraries have neither preadv2 nor RWF_NOWAIT.
+ssize_t ReadFileIfCached(int fd, uint64_t offset, std::span<std::byte> into) {
+  constexpr long kNoWait = 8;
+  const iovec vector = {into.data(), into.size()};
+  // The offset is passed as two words. A 64-bit kernel takes all of it from the first.
+  return syscall(SYS_preadv2, long{fd}, &vector, 1L, static_cast<unsigned long>(offset),
+                 static_cast<unsigned long>(offset >> 32), kNoWait);
 }
 
 // Waits for nothing but a place in the queue of the device. It does not take the news of a failed

@@ -13,6 +13,7 @@
 
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <cerrno>
 #include <cstdio>
 #include <cstdlib>
@@ -116,6 +117,19 @@ class PosixFile final : public File {
     return done;
   }
 
+  CachedRead ReadIfCached(uint64_t offset, std::span<std::byte> into) override {
+    if (!HasCachedReads()) return CachedRead::kUnknown;
+    // After a short read, the next one tells a missing page from the end of the file.
+    while (!into.empty()) {
+      const ssize_t got = ReadFileIfCached(descriptor_.get(), offset, into);
+      if (got == 0) return CachedRead::kUnknown;
+      if (got < 0) return ClassifyFailure(errno);
+      offset += static_cast<uint64_t>(got);
+      into = into.subspan(static_cast<size_t>(got));
+    }
+    return CachedRead::kRead;
+  }
+
   Status SyncData() override { return SyncFileData(descriptor_.get(), path_); }
 
   Status Allocate(uint64_t bytes) override { return AllocateFile(descriptor_.get(), bytes, path_); }
@@ -159,6 +173,24 @@ class PosixFile final : public File {
   void Unlock(uint64_t offset, uint64_t bytes) override { SetLock(F_UNLCK, offset, bytes); }
 
  private:
+  enum class Support : uint8_t { kUntried, kPresent, kMissing };
+
+  bool HasCachedReads() {
+    if (cached_reads_ == Support::kUntried) {
+      cached_reads_ = PrepareCachedReads(descriptor_.get()) ? Support::kPresent : Support::kMissing;
+    }
+    return cached_reads_ == Support::kPresent;
+  }
+
+  CachedRead ClassifyFailure(int os_errno) {
+    if (os_errno == EAGAIN) return CachedRead::kWouldWait;
+    // An old kernel, the file system or a seccomp filter will refuse the next call too.
+    if (os_errno == ENOSYS || os_errno == EOPNOTSUPP || os_errno == EPERM) {
+      cached_reads_ = Support::kMissing;
+    }
+    return CachedRead::kUnknown;
+  }
+
   // An ordinary lock belongs to the process, and ends when any descriptor of the file is closed. It
   // is only for systems without the other kind.
   bool SetLock(short type, uint64_t offset, uint64_t bytes) {
@@ -197,6 +229,7 @@ class PosixFile final : public File {
 
   const Descriptor descriptor_;
   const std::string path_;
+  std::atomic<Support> cached_reads_{Support::kUntried};
 };
 
 // The pid written in a lock file, or -1.
@@ -349,8 +382,8 @@ class PosixEnvImpl final : public Env {
       const std::string prefix = path.substr(0, slash);
       if (mkdir(prefix.c_str(), kDirectoryMode) == 0) {
         RETURN_IF_ERROR(SyncParent(prefix));
-      } else if (errno != EEXIST && access(prefix.c_str(), F_OK) != 0) {
-        return Status::FromErrno(errno, "mkdir", prefix);
+      } else if (const int error = errno; error != EEXIST && access(prefix.c_str(), F_OK) != 0) {
+        return Status::FromErrno(error, "mkdir", prefix);
       }
       if (slash == std::string::npos) return Status::Ok();
     }

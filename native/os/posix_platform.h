@@ -2,8 +2,12 @@
 // are compiled in beside it.
 #pragma once
 
+#include <sys/types.h>
+
+#include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <span>
 #include <string>
 
 #include "base/status.h"
@@ -16,6 +20,11 @@ namespace clustor {
 Status SyncFileData(int fd, const std::string& path);
 // The same for a directory: the names in it.
 Status SyncDirectoryFile(int fd, const std::string& path);
+// Prepares a descriptor for ReadFileIfCached. False if the system has no such read.
+bool PrepareCachedReads(int fd);
+// One read that does not wait for the disk, with the result and the errno of pread. EAGAIN means
+// that the first byte is not in memory.
+ssize_t ReadFileIfCached(int fd, uint64_t offset, std::span<std::byte> into);
 // File::StartWriteback.
 Status StartFileWriteback(int fd, uint64_t offset, uint64_t bytes, const std::string& path);
 // File::Allocate.

@@ -57,7 +57,7 @@ class Log::Impl {
   void CommitThrough(uint64_t sequence);
   StatusOr<FrameRead> Read(uint64_t first_index, uint64_t last_index, uint64_t bytes_max,
                            std::span<std::byte> memory);
-  const LogReader& reader() const { return *reader_; }
+  LogReader& reader() { return *reader_; }
   StatusOr<EntryProof> Prove(uint64_t index, std::optional<uint64_t> leaf_count) const;
   StatusOr<SegmentRoot> MerkleRoot(uint64_t segment_seq, std::optional<uint64_t> leaf_count) const;
   Status TruncatePrefix(uint64_t before, uint64_t keep_from_segment) EXCLUDES(close_mutex_);
@@ -148,6 +148,7 @@ Status Log::Impl::Open() {
   reader_.emplace(env_, paths_, *committer_->catalog(), committer_->keys(),
                   ResumeCache::OfProcess(),
                   options_.tags_chunks ? ChunkTagCache::OfProcess() : nullptr);
+  committer_->catalog()->OnRemoval([this] { reader_->CloseRemovedFiles(); });
   // From here on the committer alone holds the keys, and lets them go when they change.
   options_.keys.reset();
   RETURN_IF_ERROR(Repair(&*scan));
@@ -375,6 +376,10 @@ void Log::CommitThrough(uint64_t sequence) { impl_->CommitThrough(sequence); }
 StatusOr<FrameRead> Log::Read(uint64_t first_index, uint64_t last_index, uint64_t bytes_max,
                               std::span<std::byte> memory) {
   return impl_->Read(first_index, last_index, bytes_max, memory);
+}
+
+std::optional<FrameRead> Log::ReadIfCached(uint64_t index) {
+  return impl_->reader().ReadIfCached(index);
 }
 
 uint64_t Log::EstimateReadBytes(uint64_t entry_count, uint64_t bytes_max) const {

@@ -1,7 +1,7 @@
 // Log: the durable log of one partition. The only header the binding needs.
 //
-// Threads: every method may be called from any thread, unless it says otherwise. Submit, Stats and
-// hard_state never wait for the disk. Open, Read, TruncatePrefix and Close do.
+// Threads: every method may be called from any thread, unless it says otherwise. Submit, Stats,
+// ReadIfCached and hard_state never wait for the disk. Open, Read, TruncatePrefix and Close do.
 // Order: writes become durable, and complete, in the order of Submit.
 // Promise: a write that completed OK is on stable storage: its block was synced in its segment,
 // then its proof was synced in the ledger (docs/reference/wal-ledger.md, "Write order"). A write
@@ -75,6 +75,10 @@ class Log {
   // kLogCorrupt (segment, offset) when the bytes no longer verify.
   StatusOr<FrameRead> Read(uint64_t first_index, uint64_t last_index, uint64_t bytes_max,
                            std::span<std::byte> memory = {});
+  // Reads one entry as Read does, if that is quick and needs no wait for the disk. Otherwise, and
+  // after any failure, it returns nothing: Read then gives the entry or the error, and keeps the
+  // segment open for the next call of this method.
+  std::optional<FrameRead> ReadIfCached(uint64_t index);
   // A guess at the bytes that a read of so many entries returns. Never waits.
   uint64_t EstimateReadBytes(uint64_t entry_count, uint64_t bytes_max) const;
 

@@ -171,6 +171,8 @@ export interface NativeLog {
     bytesMax: number,
     allocate?: (byteCount: number) => Buffer,
   ): Promise<NativeFrameRead>
+  /** The frame of one entry. Null if that would wait for the disk, take long or fail; `read` gives the entry or the error then. */
+  readIfCached(index: number): Buffer | null
   truncatePrefix(before: number): Promise<void>
   /** Null ends encryption and sealing of new segments. */
   setKeys(keys: NativeKeys | null): Promise<void>
@@ -417,7 +419,7 @@ export interface NativeAddon {
 }
 
 /** Must equal kInterfaceVersion of native/binding/addon.cc. */
-const interfaceVersion = 20
+const interfaceVersion = 21
 
 let loaded: NativeAddon | null = null
 

@@ -375,7 +375,7 @@ export class DurableLog {
   #write(request: WriteRequest<GivenValues>): Promise<AppendedRange> {
     try {
       checkRequest(request)
-      const { promise, resolve, reject } = deferred<AppendedRange>()
+      const { promise, resolve, reject } = Promise.withResolvers<AppendedRange>()
       const range = this.#submit(request, (error) => {
         if (error === null) resolve(range)
         else reject(error)
@@ -415,18 +415,6 @@ function allowOwnProperties(prototype: DurableLog, getters: readonly (keyof Dura
       },
     })
   }
-}
-
-/** Node.js 20 lacks `Promise.withResolvers`. */
-function deferred<Value>(): {
-  readonly promise: Promise<Value>
-  readonly resolve: (value: Value) => void
-  readonly reject: (error: Error) => void
-} {
-  let resolve!: (value: Value) => void
-  let reject!: (error: Error) => void
-  const promise = new Promise<Value>((...settlers) => ([resolve, reject] = settlers))
-  return { promise, resolve, reject }
 }
 
 const hasType = (options?: AppendOptions): options is AppendOptions & { readonly type: number } =>

@@ -8,6 +8,7 @@ import { closedError, type LogDriver } from './log-driver.js'
 import { readBatch, readChunkBytes, type LogEntry } from './log-reader.js'
 import { ReadAhead, type BatchRequest } from './read-ahead.js'
 import type { FrameBatch } from './replica-log.js'
+import { readSingle } from './single-reads.js'
 import type { Truncations } from './truncations.js'
 import { throwIfAborted, type Waiters } from './waiters.js'
 
@@ -50,7 +51,13 @@ export class HistoryReader {
     this.#options = { ...options }
     this.#takeLowestDropped = ports.truncations.watch()
     this.#lastIndex = to
-    this.#readAhead = new ReadAhead((request) => readBatch(ports.driver, request), 1)
+    // On the event loop, a follower could get an entry before the program has handled the result of its append.
+    this.#readAhead = new ReadAhead(
+      async (request) =>
+        (follow ? null : readSingle(ports.driver, request)) ??
+        (await readBatch(ports.driver, request)),
+      1,
+    )
     this.#nextIndex = from
     this.#hasPrefix = follow
   }

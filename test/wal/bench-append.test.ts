@@ -77,6 +77,7 @@ test('a row holds the medians over the rounds, and null for what a system does n
   t.is(rows.length, 2)
   t.like(rows[0], { name: 'clustor', ledger: 'ordered', durability: 'strict', aead: true })
   t.like(rows[0], { p50Us: 200, p99Us: 200, appendsPerSecond: 5000, syncsPerSecond: null })
+  t.deepEqual(rows[1]?.appendsPerSecondRange, { min: 1e6 / 110, max: 1e6 / 90 })
   t.like(rows[1], { name: 'raw-ordered', ledger: null, durability: null, aead: null, logs: null })
   t.like(rows[1], { p50Us: 100, syncsPerSecond: 30, ...load })
 })

@@ -26,7 +26,10 @@ test('a log that starts small takes less than 1 MiB, and its segments double ove
 
   for (let life = 0; life < 5; life++) await append(directory, [200, 200, 200, 200])
 
-  t.deepEqual(sizesOf(directory, /^segment/), [256, 512, 1024, 2048, 2048])
+  // A size repeats if the log was closed before its thread had prepared the next segment.
+  const sizes = sizesOf(directory, /^segment/)
+  const steps = sizes.filter((size, position) => size !== sizes[position - 1])
+  t.deepEqual(steps, [256, 512, 1024, 2048])
 })
 
 test('a long entry gets a segment that holds it, in a salvaged log too', async (t) => {

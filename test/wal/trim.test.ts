@@ -1,6 +1,6 @@
 /** docs/reference/wal-segments.md, "Trimmed logs". */
 import { test } from '../sim/world/virtual-test.js'
-import { readdirSync } from 'node:fs'
+import { readdirSync, statSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 
 import { DurableLog, KeyRing } from '../../src/log.js'
@@ -78,12 +78,32 @@ test('a power failure at any point of trimming loses nothing', async (t) => {
 
 test('a log whose segment is nearly full keeps its spare and its headroom', async (t) => {
   const machine = currentWorld()!.machine('m')
-  await run(machine, () => append(machine, ['x'.repeat(200_000)]))
+  await run(machine, () => append(machine, ['x'.repeat(100_000), 'x'.repeat(100_000)]))
 
   await run(machine, () => trim(machine))
 
   t.true(filesOn(machine).includes('headroom.log'))
   t.true(filesOn(machine).some((name) => name.startsWith('spare-')))
+})
+
+test('a log that is opened for one small write at a time keeps short segments', async (t) => {
+  const machine = currentWorld()!.machine('m')
+  const payloads = Array.from({ length: 40 }, (_, number) => String(number).repeat(8_000))
+
+  for (const payload of payloads) {
+    await run(machine, async () => {
+      const { log } = await DurableLog.open(optionsOn(machine))
+      await log.append(Buffer.from(payload))
+      await pause(100)
+      await log.close()
+    })
+    t.false(filesOn(machine).some((name) => name.startsWith('spare-')))
+  }
+
+  const segments = filesOn(machine).filter((name) => /^segment-.*\.log$/.test(name))
+  const sizes = segments.map((name) => statSync(`/machines/m/log/wal/${name}`).size)
+  t.deepEqual(sizes, [256 * 1024, 256 * 1024, 256 * 1024])
+  t.deepEqual(await run(machine, () => read(machine)), payloads)
 })
 
 test('a trimmed log preallocates again, unless the disk is short of space', async (t) => {

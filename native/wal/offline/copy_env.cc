@@ -24,6 +24,9 @@ class CopyFile final : public File {
   StatusOr<size_t> ReadAt(uint64_t offset, std::span<std::byte> into) override {
     return file_->ReadAt(offset, into);
   }
+  CachedRead ReadIfCached(uint64_t offset, std::span<std::byte> into) override {
+    return file_->ReadIfCached(offset, into);
+  }
   Status SyncData() override { return Status::Ok(); }
   Status Allocate(uint64_t bytes) override {
     written_ = true;

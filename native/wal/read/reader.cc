@@ -137,6 +137,8 @@ Status EntryReader::ReadWhole(const ReadStep& step) {
 // A read from the start of a block is most often part of a sequence, which needs no tags.
 void EntryReader::TagChunks(const ReadStep& step, const BlockView& block) {
   if (next_index_ == block.header.first_index || !IsShort(step, block.header)) return;
+  // The system may have to open a file for the random key.
+  if (blocks_->avoids_waits()) return;
   StatusOr<std::shared_ptr<const ChunkTags>> tags =
       ChunkTags::Create(block.header, block.plaintext);
   // Without tags, the next read takes the whole block again.
@@ -217,6 +219,9 @@ StatusOr<FrameRead> LogReader::Read(uint64_t first_index, uint64_t last_index, u
   StepReader blocks(env_, paths_, keys_);
   ReadOutput output(bytes_max, memory);
   const Status read = EntryReader(this, catalog_, cache_, tags_, &blocks, &output).Run(*steps);
+  if (read.ok() && first_index == last_index) {
+    KeepFile(steps->front().segment_seq, blocks.TakeFile());
+  }
   if (is_closed_) Forget();
   if (read.ok()) {
     FrameRead result = output.Take();
@@ -224,6 +229,8 @@ StatusOr<FrameRead> LogReader::Read(uint64_t first_index, uint64_t last_index, u
     mean_frame_bytes_.store((result.frames.size() + count - 1) / count, std::memory_order_relaxed);
     return result;
   }
+  // A kept file must not hide the failure from the next read.
+  files_->Forget(this);
   // The segment was removed after planning; its file is gone, or another segment by now.
   if (catalog_.first_index() > first_index) {
     RETURN_IF_ERROR(catalog_.Plan(first_index, last_index, bytes_max).status());
@@ -231,6 +238,35 @@ StatusOr<FrameRead> LogReader::Read(uint64_t first_index, uint64_t last_index, u
   RETURN_IF_ERROR(catalog_.CheckRetained(steps->front().segment_seq));
   return read;
 }
+
+std::optional<FrameRead> LogReader::ReadIfCached(uint64_t index) {
+  Keeping keeping = Keeping::kUnasked;
+  keeping_.compare_exchange_strong(keeping, Keeping::kWanted);
+  if (keeping != Keeping::kWanted || is_closed_) return std::nullopt;
+  const StatusOr<std::vector<ReadStep>> steps = catalog_.Plan(index, index, 0);
+  if (!steps.ok()) return std::nullopt;
+  StepReader blocks(env_, paths_, keys_);
+  blocks.AvoidWaits(files_, this);
+  ReadOutput output(0, {});
+  const Status read = EntryReader(this, catalog_, cache_, tags_, &blocks, &output).Run(*steps);
+  if (is_closed_) cache_->Forget(this);
+  if (!read.ok()) return std::nullopt;
+  return output.Take();
+}
+
+void LogReader::KeepFile(uint64_t segment_seq, std::unique_ptr<File> file) {
+  if (file == nullptr || keeping_ != Keeping::kWanted) return;
+  std::byte probe[1];
+  if (file->ReadIfCached(0, probe) == CachedRead::kUnknown) {
+    keeping_ = Keeping::kUseless;
+    return;
+  }
+  files_->Put(this, segment_seq, std::move(file), env_->MonotonicNs());
+  // The segment may have been removed during the read.
+  CloseRemovedFiles();
+}
+
+void LogReader::CloseRemovedFiles() { files_->Forget(this, catalog_.SegmentFrom(0)); }
 
 uint64_t LogReader::EstimateBytes(uint64_t entry_count, uint64_t bytes_max) const {
   const uint64_t frame_bytes = mean_frame_bytes_.load(std::memory_order_relaxed);
@@ -245,6 +281,7 @@ void LogReader::Close() {
 
 void LogReader::Forget() {
   cache_->Forget(this);
+  files_->Forget(this);
   if (tags_ != nullptr) tags_->Forget(this);
 }
 

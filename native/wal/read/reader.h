@@ -9,12 +9,15 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
+#include <optional>
 #include <span>
 
 #include "base/status.h"
 #include "crypto/key_ring.h"
 #include "os/env.h"
 #include "wal/read/chunk_tag_cache.h"
+#include "wal/read/kept_files.h"
 #include "wal/read/resume_cache.h"
 #include "wal/store/catalog.h"
 #include "wal/store/paths.h"
@@ -35,12 +38,20 @@ class LogReader {
   // See Log::Read.
   StatusOr<FrameRead> Read(uint64_t first_index, uint64_t last_index, uint64_t bytes_max,
                            std::span<std::byte> memory);
+  // See Log::ReadIfCached.
+  std::optional<FrameRead> ReadIfCached(uint64_t index);
   // See Log::EstimateReadBytes.
   uint64_t EstimateBytes(uint64_t entry_count, uint64_t bytes_max) const;
-  // Drops the frames and tags that were kept for later reads, which fail with kClosed.
+  // Closes the kept files of segments that the catalog no longer has.
+  void CloseRemovedFiles();
+  // Drops the frames, tags and files that were kept for later reads, which fail with kClosed.
   void Close();
 
  private:
+  // Files are kept once ReadIfCached has been called, unless the system turns out to lack that.
+  enum class Keeping : uint8_t { kUnasked, kWanted, kUseless };
+
+  void KeepFile(uint64_t segment_seq, std::unique_ptr<File> file);
   void Forget();
 
   Env* const env_;
@@ -49,6 +60,8 @@ class LogReader {
   const KeyHolder* const keys_;
   ResumeCache* const cache_;
   ChunkTagCache* const tags_;
+  KeptFiles* const files_ = KeptFiles::OfProcess();
+  std::atomic<Keeping> keeping_{Keeping::kUnasked};
   std::atomic<bool> is_closed_{false};
   std::atomic<uint64_t> mean_frame_bytes_{0};  // Of the latest read; relaxed, as it is only a hint.
 };

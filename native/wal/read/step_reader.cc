@@ -9,6 +9,15 @@
 
 namespace clustor {
 
+namespace {
+
+// Holds the chunk of any entry of up to 64 KiB.
+constexpr uint32_t kPromptBytesMax = 128 << 10;
+
+Status WouldWait() { return Status(StatusCode::kLocked, "the read would wait"); }
+
+}  // namespace
+
 Status StepReader::Read(const ReadStep& step, BlockView* block) {
   const StatusOr<std::span<std::byte>> bytes = ReadBytes(step, 0, step.bytes);
   if (!bytes.ok()) return bytes.status();
@@ -81,6 +90,7 @@ StatusOr<std::span<const std::byte>> StepReader::FramesIfValid(
 // begin and end are positions in the block.
 StatusOr<std::span<std::byte>> StepReader::ReadBytes(const ReadStep& step, uint32_t begin,
                                                      uint32_t end) {
+  if (avoids_waits() && end - begin > kPromptBytesMax) return WouldWait();
   if (!block_bytes_.Grow(end - begin)) return OutOfMemory(end - begin);
   const std::span<std::byte> bytes = block_bytes_.mutable_span().first(end - begin);
   file_offset_ = step.offset + begin;
@@ -90,9 +100,18 @@ StatusOr<std::span<std::byte>> StepReader::ReadBytes(const ReadStep& step, uint3
 
 Status StepReader::ReadFully(const ReadStep& step, uint32_t begin, std::span<std::byte> into) {
   RETURN_IF_ERROR(OpenSegment(step));
-  const StatusOr<size_t> got = file_->ReadAt(step.offset + begin, into);
+  const StatusOr<size_t> got = ReadAt(step, step.offset + begin, into);
   if (!got.ok()) return got.status();
   return *got == into.size() ? Status::Ok() : Corrupt(step, "the file ends early");
+}
+
+StatusOr<size_t> StepReader::ReadAt(const ReadStep& step, uint64_t offset,
+                                    std::span<std::byte> into) {
+  if (!avoids_waits()) return file_->ReadAt(offset, into);
+  if (!kept_files_->ReadIfCached(log_, step.segment_seq, offset, into, env_->MonotonicNs())) {
+    return WouldWait();
+  }
+  return into.size();
 }
 
 Status StepReader::Corrupt(const ReadStep& step, const char* why) const {
@@ -109,17 +128,18 @@ Status StepReader::Corrupt(const ReadStep& step, const char* why) const {
 }
 
 Status StepReader::OpenSegment(const ReadStep& step) {
-  const uint64_t segment_seq = step.segment_seq;
-  if (file_ != nullptr && open_segment_ == segment_seq) return Status::Ok();
+  if (open_segment_ == step.segment_seq) return Status::Ok();
+  open_segment_.reset();
   file_.reset();
-  StatusOr<std::unique_ptr<File>> file =
-      env_->OpenFile(paths_.Segment(segment_seq), OpenMode::kReadOnly);
-  if (!file.ok()) return file.status();
-  file_ = std::move(*file);
-  open_segment_ = segment_seq;
-  const Status made = MakeOpener(step);
-  if (!made.ok()) file_.reset();
-  return made;
+  if (!avoids_waits()) {
+    StatusOr<std::unique_ptr<File>> file =
+        env_->OpenFile(paths_.Segment(step.segment_seq), OpenMode::kReadOnly);
+    if (!file.ok()) return file.status();
+    file_ = std::move(*file);
+  }
+  RETURN_IF_ERROR(MakeOpener(step));
+  open_segment_ = step.segment_seq;
+  return Status::Ok();
 }
 
 // Only an encrypted segment makes it necessary to read the header again.
@@ -130,7 +150,7 @@ Status StepReader::MakeOpener(const ReadStep& step) {
   std::unique_ptr<SegmentCipher> cipher;
   if (step.dek_epoch != 0) {
     std::array<std::byte, kSegmentHeaderBytes> bytes{};
-    const StatusOr<size_t> got = file_->ReadAt(0, bytes);
+    const StatusOr<size_t> got = ReadAt(step, 0, bytes);
     if (!got.ok()) return got.status();
     StatusOr<SegmentHeader> decoded = DecodeSegmentHeader(bytes);
     if (!decoded.ok() || decoded->dek_epoch != step.dek_epoch ||

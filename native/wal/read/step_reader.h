@@ -5,12 +5,14 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <utility>
 
 #include "base/slab.h"
 #include "base/status.h"
 #include "crypto/key_ring.h"
 #include "os/env.h"
 #include "wal/read/block_reader.h"
+#include "wal/read/kept_files.h"
 #include "wal/store/catalog.h"
 #include "wal/store/paths.h"
 
@@ -29,6 +31,14 @@ class StepReader {
   StepReader(Env* env, const LogPaths& paths, const KeyHolder* keys)
       : env_(env), paths_(paths), keys_(keys) {}
 
+  // From now on it opens no file, and fails with kLocked where it would wait for the disk or take
+  // long. It reads only what the system has cached of the log's kept files.
+  void AvoidWaits(KeptFiles* files, const void* log) {
+    kept_files_ = files;
+    log_ = log;
+  }
+  bool avoids_waits() const { return kept_files_ != nullptr; }
+
   // Reads the block of a step, and verifies it against the catalog's checksum. What block->frames
   // and the like point to is valid until the next call. Errors: kLogCorrupt with place and indexes;
   // failed reads, kIo with ENOENT when the segment is gone; kKeyUnknownEpoch, kKeyWrong,
@@ -46,6 +56,8 @@ class StepReader {
                         std::span<std::byte> into);
   // Gives up the frames of the last Read or ReadChunk. REQUIRES: it succeeded.
   std::shared_ptr<const VerifiedFrames> TakeFrames();
+  // Gives up the file of the last step, if it has opened one. No read may follow.
+  std::unique_ptr<File> TakeFile() { return std::move(file_); }
   // That the entries of a step no longer verify.
   Status Corrupt(const ReadStep& step, const char* why) const;
 
@@ -54,14 +66,17 @@ class StepReader {
                                                      const StatusOr<const char*>& content) const;
   StatusOr<std::span<std::byte>> ReadBytes(const ReadStep& step, uint32_t begin, uint32_t end);
   Status ReadFully(const ReadStep& step, uint32_t begin, std::span<std::byte> into);
+  StatusOr<size_t> ReadAt(const ReadStep& step, uint64_t offset, std::span<std::byte> into);
   Status OpenSegment(const ReadStep& step);
   Status MakeOpener(const ReadStep& step);
 
   Env* const env_;
   const LogPaths& paths_;
   const KeyHolder* const keys_;
+  KeptFiles* kept_files_ = nullptr;
+  const void* log_ = nullptr;
   std::unique_ptr<File> file_;
-  uint64_t open_segment_ = 0;
+  std::optional<uint64_t> open_segment_;
   Slab block_bytes_;
   uint64_t file_offset_ = 0;           // Of block_bytes_.
   std::span<const std::byte> frames_;  // Of the last Read or ReadChunk.

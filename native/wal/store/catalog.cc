@@ -56,13 +56,16 @@ void Catalog::AddSegment(const SegmentHeader& header) {
 }
 
 std::vector<uint64_t> Catalog::ReplaceAll(const SegmentHeader& header) {
-  const MutexLock lock(&mutex_);
   std::vector<uint64_t> replaced;
-  for (const SegmentSpans& segment : segments_) replaced.push_back(segment.segment_seq);
-  segments_.clear();
-  segments_.push_back(EmptySpansOf(header));
-  first_index_ = header.base_index;
-  last_index_ = header.base_index - 1;
+  {
+    const MutexLock lock(&mutex_);
+    for (const SegmentSpans& segment : segments_) replaced.push_back(segment.segment_seq);
+    segments_.clear();
+    segments_.push_back(EmptySpansOf(header));
+    first_index_ = header.base_index;
+    last_index_ = header.base_index - 1;
+  }
+  if (on_removal_) on_removal_();
   return replaced;
 }
 
@@ -121,10 +124,13 @@ std::vector<uint64_t> Catalog::RemovableSegments(uint64_t before, uint64_t keep_
 }
 
 uint64_t Catalog::RemoveOldest(size_t count) {
-  const MutexLock lock(&mutex_);
-  first_index_ = std::max(first_index_, FirstIndexFrom(count));
-  segments_.erase(segments_.begin(), segments_.begin() + static_cast<std::ptrdiff_t>(count));
-  return first_index_;
+  {
+    const MutexLock lock(&mutex_);
+    first_index_ = std::max(first_index_, FirstIndexFrom(count));
+    segments_.erase(segments_.begin(), segments_.begin() + static_cast<std::ptrdiff_t>(count));
+  }
+  if (on_removal_) on_removal_();
+  return first_index();
 }
 
 uint64_t Catalog::FirstIndexWithout(size_t count) const {

@@ -4,10 +4,12 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <optional>
 #include <span>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "base/status.h"
@@ -73,6 +75,9 @@ struct SegmentPlan {
 
 class Catalog {
  public:
+  // `listener` is called without the mutex whenever segments have left the catalog, before their
+  // files are removed. REQUIRES: no other thread uses the catalog yet.
+  void OnRemoval(std::function<void()> listener) { on_removal_ = std::move(listener); }
   // The state after recovery.
   void Reset(std::deque<SegmentSpans> segments, uint64_t first_index, uint64_t last_index)
       EXCLUDES(mutex_);
@@ -132,6 +137,7 @@ class Catalog {
   Status CheckIndexes(uint64_t first_index, uint64_t last_index) const REQUIRES(mutex_);
   SegmentPlan PlanWhole(size_t segment) const REQUIRES(mutex_);
 
+  std::function<void()> on_removal_;
   mutable Mutex mutex_;
   std::deque<SegmentSpans> segments_ GUARDED_BY(mutex_);
   uint64_t first_index_ GUARDED_BY(mutex_) = 1;

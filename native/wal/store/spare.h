@@ -85,6 +85,7 @@ class SpareStore {
   bool IsSmall(uint64_t file_bytes) const {
     return limits_.segment_bytes_first <= file_bytes && file_bytes < limits_.segment_bytes;
   }
+  uint64_t first_segment_bytes() const { return limits_.segment_bytes_first; }
 
   // True when Prepare should run in the background. Any thread.
   bool Wanted() const { return wanted_.load(std::memory_order_relaxed); }

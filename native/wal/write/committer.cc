@@ -187,7 +187,7 @@ Status Committer::EnsureRoom(GroupPlan* plan) {
   const bool is_used_up = is_due || !TailHasRoom(block_bytes, what);
   if (is_used_up || !tail_.HasCurrentKeys()) {
     if (is_used_up) {
-      spares_.GrowTo(2 * tail_.segment_bytes());
+      if (IsGrowing()) spares_.GrowTo(2 * tail_.segment_bytes());
     } else {
       // New keys end a segment however empty it is. A file system without holes keeps its space.
       [[maybe_unused]] const Status released = tail_.ReleaseEnd(0);

@@ -46,7 +46,7 @@ class Committer final : public CommitTask {
   Status Start(CommitterStart start) EXCLUDES(commit_mutex_);
 
   WriteQueue* queue() { return &queue_; }
-  const Catalog* catalog() const { return &catalog_; }
+  Catalog* catalog() { return &catalog_; }
 
   // Applies from the next group on. Any thread.
   void SetDurability(Durability mode) { durability_.store(mode, std::memory_order_relaxed); }
@@ -122,6 +122,7 @@ class Committer final : public CommitTask {
   void Count(const Group& group, const GroupPlan& plan, const BuiltBlock& block,
              const StageTimes& times) REQUIRES(commit_mutex_);
   void NoteState() REQUIRES(commit_mutex_);
+  bool IsGrowing() const REQUIRES(commit_mutex_);
   void UpdateMaintenance() REQUIRES(commit_mutex_);
   Status RemoveSegment(uint64_t segment_seq);
   Completion Complete(uint64_t through_sequence, Status status) const REQUIRES(commit_mutex_);

@@ -18,12 +18,19 @@ uint64_t PreviousTerm(const LogEnd& end, uint64_t first_index) {
 
 }  // namespace
 
+// A small tail also fills up through many short opens, each with an election or a few writes. Such
+// a log needs neither a spare nor longer segments.
+bool Committer::IsGrowing() const {
+  return !spares_.IsSmall(tail_.segment_bytes()) ||
+         tail_.written_bytes() > spares_.first_segment_bytes() / 2;
+}
+
 // A spare is made once the tail is a quarter full: a log that hardly grows needs none. A small one
 // is made quickly, and a few elections fill a quarter of a small tail.
 void Committer::UpdateMaintenance() {
   const uint64_t quarters = spares_.IsSmall(tail_.segment_bytes()) ? 3 : 1;
   const bool wants_spare =
-      spares_.Wanted() && tail_.offset() > tail_.segment_bytes() / 4 * quarters;
+      spares_.Wanted() && IsGrowing() && tail_.offset() > tail_.segment_bytes() / 4 * quarters;
   if (wants_spare) spares_.GrowTo(2 * tail_.segment_bytes());
   wants_spare_.store(wants_spare, std::memory_order_relaxed);
   wants_ledger_.store(ledger_.WantsNext(), std::memory_order_relaxed);

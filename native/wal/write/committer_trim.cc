@@ -23,7 +23,11 @@ void Committer::Trim() {
   const MutexLock lock(&commit_mutex_);
   if (!starts_small_ || !poison_.ok() || !quarantine_.ok()) return;
   // The next writes need another segment, and so the spare or the headroom.
-  if (!tail_.HasCurrentKeys() || !HasRoomWithoutSuccessor(kKeptBytes)) return;
+  if (!tail_.HasCurrentKeys()) return;
+  if (!HasRoomWithoutSuccessor(kKeptBytes)) {
+    if (MayPreallocate()) spares_.Prepare(nullptr);
+    return;
+  }
   if (!Confirm().ok()) return;
   if (MayPreallocate()) {
     if (!PoisonUnlessShortage(ledger_.Trim()).ok()) return;

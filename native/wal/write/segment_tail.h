@@ -65,7 +65,10 @@ class SegmentTail {
   Status Sync() {
     return IsPlanted(PlantedBug::kSkipSegmentSync) ? Status::Ok() : file_->SyncData();
   }
-  void Advance(uint64_t block_bytes) { offset_ += block_bytes; }
+  void Advance(uint64_t block_bytes) {
+    offset_ += block_bytes;
+    written_bytes_ += block_bytes;
+  }
   // Undoes a Write: zeroes its place and syncs.
   Status Rollback(uint64_t block_bytes);
   // Gives the unused end back to the file system, except for its first bytes. Blocks may still be
@@ -92,6 +95,8 @@ class SegmentTail {
   StoredForm form() const { return header_.form(); }
   const KeySalt& salt() const { return header_.salt; }
   uint64_t offset() const { return offset_; }
+  // Of the blocks since the log was opened, in any segment.
+  uint64_t written_bytes() const { return written_bytes_; }
   bool IsEmpty() const { return offset_ == kSegmentHeaderBytes; }
 
  private:
@@ -109,6 +114,7 @@ class SegmentTail {
   std::unique_ptr<File> file_;
   SegmentHeader header_;
   uint64_t offset_ = 0;
+  uint64_t written_bytes_ = 0;
   std::optional<uint64_t> hole_offset_;
   std::unique_ptr<SegmentMac> mac_;
   bool sealed_ = false;  // The trailer is written, or half written: no block may follow.
