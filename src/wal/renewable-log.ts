@@ -18,7 +18,8 @@ interface Held {
   readonly done: (error: ClustorError | null) => void
 }
 
-/** A log that can begin anew behind a snapshot while it is in use (`LogWrite.beginAt`). Writes that come meanwhile wait. */
+/** A log that can begin anew behind a snapshot while it is in use (`LogWrite.beginAt`). Writes that come meanwhile wait.
+ *  As in any log, a write that fails takes those behind it along, so that the caller can repeat them all in their order. */
 export class RenewableLog implements ReplicaLog {
   readonly recovered: RecoveredLog
   readonly writeBytesMax: number
@@ -29,6 +30,9 @@ export class RenewableLog implements ReplicaLog {
   #renewing: Promise<void> | null = null
   #durability: 'strict' | 'group' | null = null
   #closed = false
+  #unsettledCount = 0
+  /** Set while a renewal waits for the writes before it. */
+  #onSettled: Held['done'] | null = null
 
   constructor(log: ReplicaLog, begin: BeginLog) {
     this.#log = log
@@ -61,7 +65,12 @@ export class RenewableLog implements ReplicaLog {
   persist(write: LogWrite, done: Held['done']): void {
     if (this.#renewing !== null) this.#held.push({ write, done })
     else if (write.beginAt === undefined || write.hardState === undefined || this.#closed) {
-      this.#log.persist(write, done)
+      this.#unsettledCount += 1
+      this.#log.persist(write, (error) => {
+        this.#unsettledCount -= 1
+        this.#onSettled?.(error)
+        done(error)
+      })
     } else this.#renewing = this.#renew(write.beginAt, write.hardState, done)
   }
 
@@ -140,7 +149,9 @@ export class RenewableLog implements ReplicaLog {
   async #renew(at: LogIndex, hardState: HardState, done: Held['done']): Promise<void> {
     let failure: ClustorError | null = null
     try {
-      // What was written before is durable then, and nobody else holds the lock of the directory.
+      // A write that fails is repeated, which needs the old log.
+      if (this.#unsettledCount > 0) await this.#earlierWrites()
+      // Nobody else holds the lock of the directory then.
       await this.#log.close()
       this.#log = await this.#begin(at, hardState)
       if (this.#durability !== null) this.#log.setDurability(this.#durability)
@@ -149,7 +160,25 @@ export class RenewableLog implements ReplicaLog {
       failure = error as ClustorError
     }
     this.#renewing = null
+    const held = this.#held.splice(0)
     done(failure)
-    for (const { write, done: heldDone } of this.#held.splice(0)) this.persist(write, heldDone)
+    for (const each of held) {
+      if (failure === null) this.persist(each.write, each.done)
+      else each.done(failure)
+    }
+  }
+
+  /** @throws the error of the first that fails, once all of them have settled. */
+  #earlierWrites(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      let failure: ClustorError | null = null
+      this.#onSettled = (error) => {
+        failure ??= error
+        if (this.#unsettledCount > 0) return
+        this.#onSettled = null
+        if (failure === null) resolve()
+        else reject(failure)
+      }
+    })
   }
 }
