@@ -133,6 +133,10 @@ Napi::Value UnstoredBytes(Call info, const std::shared_ptr<PageStore>& store) {
   return Napi::Number::New(info.Env(), static_cast<double>(store->UnstoredBytes()));
 }
 
+Napi::Value TakeSlowReadCount(Call info, const std::shared_ptr<PageStore>& store) {
+  return Napi::Number::New(info.Env(), store->TakeSlowReadCount());
+}
+
 Napi::Value BeginCheckpoint(Call info, const std::shared_ptr<PageStore>& store) {
   return Napi::Boolean::New(info.Env(), store->BeginCheckpoint());
 }
@@ -285,6 +289,7 @@ Napi::Object PageFunctions(Napi::Env env) {
       {"open", Open},
       {"status", OfStore<GetStatus>},
       {"unstoredBytes", OfStore<UnstoredBytes>},
+      {"takeSlowReadCount", OfStore<TakeSlowReadCount>},
       {"beginCheckpoint", OfStore<BeginCheckpoint>},
       {"continueCheckpoint", OfStore<ContinueCheckpoint>},
       {"continueCheckpointSync", OfStore<ContinueCheckpointSync>},

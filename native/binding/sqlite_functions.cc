@@ -52,6 +52,17 @@ Napi::Value MarkAhead(Call info, DriverConnection* connection) {
   return Napi::Boolean::New(info.Env(), connection->is_ahead);
 }
 
+Napi::Value MarkRehearsal(Call info, DriverConnection* connection) {
+  sqlite3_file* const file = PagedFileOf(connection->library->api, connection->database);
+  const bool is_marked = file != nullptr && SetViewKind(file, PageStore::View::Kind::kRehearsal);
+  return Napi::Boolean::New(info.Env(), is_marked);
+}
+
+Napi::Value TakeConnectionFetchCount(Call info, DriverConnection* connection) {
+  sqlite3_file* const file = PagedFileOf(connection->library->api, connection->database);
+  return Napi::Number::New(info.Env(), file == nullptr ? 0 : TakeFetchCount(file));
+}
+
 Napi::Value IsGuarded(Call info, DriverConnection* connection) {
   const SqliteApi api = connection->library->api;
   sqlite3_stmt* statement = nullptr;
@@ -165,6 +176,8 @@ Napi::Object SqliteFunctions(Napi::Env env) {
       {"fullDiskCount", GetFullDiskCount},
       {"reserveRoomForSeals", OfConnection<ReserveRoomForSeals>},
       {"readAhead", OfConnection<MarkAhead>},
+      {"markRehearsal", OfConnection<MarkRehearsal>},
+      {"takeFetchCount", OfConnection<TakeConnectionFetchCount>},
       {"isGuarded", OfConnection<IsGuarded>},
       {"setGuard", OfConnection<SetGuard>},
       {"takeRefusal", OfConnection<TakeRefusal>},

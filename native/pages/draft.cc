@@ -26,13 +26,15 @@ bool Draft::IsReadable(PageStore* store) {
   return store->failure_.ok() && store->damage_.ok();
 }
 
+bool Draft::IsNewest(const PagesVersion& version) {
+  PageStore* const store = version.store.get();
+  const MutexLock lock(&store->mutex_);
+  if (!store->failure_.ok() || store->ahead_.NewestExtent()) return false;
+  return store->commit_count_ == version.commit_count;
+}
+
 bool Draft::Adopt(const DraftChanges& changes) {
-  PageStore* const store = changes.base.store.get();
-  {
-    const MutexLock lock(&store->mutex_);
-    if (!store->failure_.ok() || store->ahead_.NewestExtent()) return false;
-    if (store->commit_count_ != changes.base.commit_count) return false;
-  }
+  if (!IsNewest(changes.base)) return false;
   PageStore::View writer(changes.base.store, PageStore::View::Kind::kAhead);
   if (!writer.BeginWrite()) return false;
   writer.transaction_ = changes.layer;

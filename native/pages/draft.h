@@ -38,6 +38,8 @@ class Draft {
 
   // False once the store is closed, or known to be damaged.
   static bool IsReadable(PageStore* store);
+  // Whether nothing has been committed since that state, or is on its way through the log.
+  static bool IsNewest(const PagesVersion& version);
   // Makes the changes a commit of the running call of their store (layer_stack.h). False unless
   // their base is its newest state. REQUIRES: the thread of the store's PageLog.
   static bool Adopt(const DraftChanges& changes);

@@ -64,10 +64,19 @@ Status PageStore::Read(View* view, uint32_t number, Page page) {
 // changes.
 Status PageStore::View::ReadStored(const LockedFile& file, uint64_t file_version, uint32_t number,
                                    Page page) {
+  const uint64_t offset = uint64_t{number} * page.size();
+  if (is_rehearsal_) {
+    const CachedRead cached = file.get()->ReadIfCached(offset, page);
+    if (cached == CachedRead::kRead) return Status::Ok();
+    if (cached == CachedRead::kWouldWait) {
+      file.get()->Prefetch(offset, page.size());
+      return Status(StatusCode::kLocked, "the page is being fetched");
+    }
+  }
   const MutexLock lock(&read_mutex_);
   if (std::exchange(read_version_, file_version) != file_version) read_ahead_.Forget();
   const StatusOr<size_t> bytes =
-      read_ahead_.ReadAt(file.get(), uint64_t{number} * page.size(), page);
+      read_ahead_.ReadAt(file.get(), offset, page, is_ahead_ ? &store_->slow_read_count_ : nullptr);
   if (bytes.ok()) std::ranges::fill(page.subspan(*bytes), std::byte{0});
   return bytes.status();
 }

@@ -11,6 +11,7 @@
 // checkpoint waits for a reader. Any thread may call any method.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <memory>
@@ -80,6 +81,9 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
       kCopy,
       // Reads through the layers, and commits to them.
       kAhead,
+      // As kCommitted, but it keeps out no other writer, and never commits. A read of a page that
+      // the system has not cached is only started, and fails with kLocked.
+      kRehearsal,
     };
 
     explicit View(std::shared_ptr<PageStore> store, Kind kind = Kind::kCommitted);
@@ -120,6 +124,7 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
 
     const std::shared_ptr<PageStore> store_;
     const bool is_ahead_;
+    const bool is_rehearsal_;
     std::optional<Layer> transaction_;
     // Several threads may read one view, as the chunks of a copy do.
     Mutex read_mutex_;
@@ -155,6 +160,8 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
   uint64_t TemporaryBytes() EXCLUDES(mutex_);
   // The size of the committed pages that take no disk space yet, and will in their checkpoint.
   uint64_t UnstoredBytes() EXCLUDES(mutex_);
+  // How many reads of views that are ahead have waited long for the disk since the last call.
+  uint32_t TakeSlowReadCount() { return slow_read_count_.exchange(0); }
 
   // Freezes the changed pages. False if there are none, or an earlier checkpoint has not ended.
   bool BeginCheckpoint() EXCLUDES(mutex_);
@@ -258,6 +265,8 @@ class PageStore : public std::enable_shared_from_this<PageStore> {
   const PageStoreOptions options_;
   Secrecy secrecy_;
   FileSalt salt_{};
+
+  std::atomic<uint32_t> slow_read_count_{0};
 
   Mutex mutex_;
   // Ends all use of the store.

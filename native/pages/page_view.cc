@@ -18,7 +18,9 @@ void Shrink(PageImages* pages, uint32_t old_count, uint32_t count) {
 }  // namespace
 
 PageStore::View::View(std::shared_ptr<PageStore> store, Kind kind)
-    : store_(std::move(store)), is_ahead_(kind == Kind::kAhead) {
+    : store_(std::move(store)),
+      is_ahead_(kind == Kind::kAhead),
+      is_rehearsal_(kind == Kind::kRehearsal) {
   const MutexLock lock(&store_->mutex_);
   if (is_ahead_) {
     // It always wants the newest pages, so no commit preserves any for it.
@@ -60,9 +62,11 @@ Status PageStore::View::ReadPage(uint32_t number, Page page) {
 
 bool PageStore::View::BeginWrite() {
   const MutexLock lock(&store_->mutex_);
-  bool& has_writer = is_ahead_ ? store_->has_writer_ahead_ : store_->has_writer_;
-  if (has_writer || store_->IsOutdated(*this)) return false;
-  has_writer = true;
+  if (!is_rehearsal_) {
+    bool& has_writer = is_ahead_ ? store_->has_writer_ahead_ : store_->has_writer_;
+    if (has_writer || store_->IsOutdated(*this)) return false;
+    has_writer = true;
+  }
   transaction_ = Layer{extent_, {}};
   return true;
 }
@@ -105,7 +109,7 @@ void PageStore::View::Truncate(uint64_t bytes) {
 void PageStore::View::Commit() {
   const Extent extent = transaction_->extent;
   PageImages& pages = transaction_->pages;
-  if (pages.empty()) return;
+  if (pages.empty() || is_rehearsal_) return;
   // SQLite does not write a new page that is free again.
   for (uint32_t number = extent_.page_count; number < extent.page_count; ++number) {
     if (pages.contains(number) || IsLockPage(number, extent.page_bytes)) continue;
@@ -120,7 +124,7 @@ void PageStore::View::EndWrite() {
   if (!transaction_) return;
   transaction_.reset();
   const MutexLock lock(&store_->mutex_);
-  (is_ahead_ ? store_->has_writer_ahead_ : store_->has_writer_) = false;
+  if (!is_rehearsal_) (is_ahead_ ? store_->has_writer_ahead_ : store_->has_writer_) = false;
 }
 
 bool PageStore::IsOutdated(const View& view) const {

@@ -1,6 +1,7 @@
 // ReadAhead: reads a file in runs once its reader goes through it in order. One thread at a time.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <span>
 #include <vector>
@@ -12,8 +13,10 @@ namespace clustor {
 
 class ReadAhead {
  public:
-  // As File::ReadAt, but the bytes may be as old as the last call of Forget.
-  StatusOr<size_t> ReadAt(File* file, uint64_t offset, std::span<std::byte> into);
+  // As File::ReadAt, but the bytes may be as old as the last call of Forget. Unless
+  // `slow_count` is null, it counts the reads outside a run that wait long for the disk.
+  StatusOr<size_t> ReadAt(File* file, uint64_t offset, std::span<std::byte> into,
+                          std::atomic<uint32_t>* slow_count = nullptr);
   void Forget() { run_bytes_ = 0; }
   // Forgets the run only if it overlaps this range.
   void Forget(uint64_t offset, uint64_t bytes);

@@ -35,7 +35,7 @@ int Open(sqlite3_vfs* vfs, const char* name, sqlite3_file* file, int flags, int*
     if (IsPagedFile(database)) return OpenJournalFile(file, database);
     if (IsMountedFile(database)) return OpenMountedJournal(file, database);
   } else if (const std::shared_ptr<Mount> mount = Mount::Find(name)) {
-    return OpenMountedFile(library.api, file, mount, name, flags);
+    return OpenMountedFile(library, file, mount, name, flags);
   } else if (OpenForeignMount(file, name)) {
     return SQLITE_OK;
   } else if (scope != nullptr) {
@@ -97,7 +97,7 @@ bool IsPaged(SqliteApi api, sqlite3* database) { return PagedFileOf(api, databas
 
 bool ReadAhead(SqliteApi api, sqlite3* database) {
   sqlite3_file* const file = PagedFileOf(api, database);
-  return file != nullptr && MarkFileAhead(file);
+  return file != nullptr && SetViewKind(file, PageStore::View::Kind::kAhead);
 }
 
 void SetSqlClock(int64_t now_ms) { stopped_clock_ms = now_ms; }

@@ -42,12 +42,14 @@ add_test(NAME page_threads_test COMMAND page_store_test PageThreads.)
 add_test(NAME page_log_threads_test COMMAND page_log_test PageLogThreads.)
 add_test(NAME page_patch_threads_test COMMAND page_patch_test PagePatchThreads.)
 add_test(NAME read_threads_test COMMAND read_test ReadThreads.)
+add_test(NAME single_read_threads_test COMMAND single_read_test SingleReadThreads.)
 add_test(NAME mount_threads_test COMMAND mount_test MountThreads.)
 set_tests_properties(copy_while_open_test inspect_test mount_threads_test page_log_threads_test
   page_patch_threads_test page_threads_test parallel_scan_test posix_test read_threads_test recycle_test
-  rewrite_threads_test PROPERTIES LABELS threads)
+  rewrite_threads_test single_read_threads_test PROPERTIES LABELS threads)
 add_custom_target(threaded_tests DEPENDS copy_while_open_test inspect_test mount_test page_log_test
-  page_patch_test page_store_test parallel_scan_test posix_test read_test recycle_test rewrite_test)
+  page_patch_test page_store_test parallel_scan_test posix_test read_test recycle_test rewrite_test
+  single_read_test)
 
 # The campaign of crash images (docs/explanation/testing.md): a program of its own, and a share of it as a test.
 add_library(clustor_crash_images STATIC crash_images.cc crash_images_disk.cc crash_images_flip.cc
@@ -62,6 +64,9 @@ endforeach()
 # For tests of a disk that hangs: LD_PRELOAD=<this> CLUSTOR_HANG_SYNC=<file>.
 if(CMAKE_SYSTEM_NAME STREQUAL "Linux")
   add_library(hang_sync_preload MODULE hang_sync_preload.cc)
+  # For `clustor bench sql --load uncached`; built only by name.
+  add_library(slow_reads_preload MODULE EXCLUDE_FROM_ALL slow_reads_preload.cc)
+  target_link_libraries(slow_reads_preload PRIVATE ${CMAKE_DL_LIBS})
 endif()
 
 # The tamper matrix (docs/reference/tamper.md), likewise.

@@ -18,6 +18,9 @@ export interface Execution {
   readonly mayRunAhead: boolean
   /** Whether the batch's changes are lost. That ends the execution without `end`, and its proposals run again in another. */
   readonly mustRepeat?: boolean
+  /** Called before a batch if several proposals wait. It changes nothing. @param waiting gives those that it has not given before.
+   *  @returns whether it has rehearsed. The batch then ends before the first proposal that was not given. */
+  rehearse?(waiting: () => Iterable<CommittedEntry>): boolean
   /** @param proposal with the index that it will have. @param bytesMax of each payload. @param waitingCount of proposals, with this one.
    *  @throws a ClustorError if this replica cannot run it now. */
   run(proposal: CommittedEntry, bytesMax: number, waitingCount?: number): ExecutionResult

@@ -35,6 +35,9 @@ export interface DatabaseOptions<Connection, C, Q> {
   readonly grants?: SqlGrants
   /** How many idempotency keys a partition remembers; the oldest is forgotten first. Default: 100,000. */
   readonly idempotencyKeysMax?: number
+  /** Lets a leader on a slow disk run each waiting write once more beforehand, to fetch its pages. Commands and SQL functions must then
+   *  have no effects outside the database. Default: only writes of SQL libraries, and only without `connect`. */
+  readonly rehearse?: boolean
   /** A definition with `sqlite()` whose partitions become databases. It runs until every replica has this one. */
   readonly previous?: MachineDefinition<unknown, unknown, unknown>
   /** Required with `previous`: the last migration that its tables already include, or `none`. */
@@ -49,6 +52,7 @@ const optionNames = keysOf<DatabaseOptions<unknown, unknown, unknown>>({
   queries: 0,
   grants: 0,
   idempotencyKeysMax: 0,
+  rehearse: 0,
   previous: 0,
   baseline: 0,
 })
@@ -98,6 +102,7 @@ export function defineDatabase(
     storage: 'sqlite',
     openDisk,
     grants: checkedGrants(grants),
+    ...rehearsedCalls(options),
     initial: nothing,
     migrate: nothing,
     commands: readHandlers('commands', commands, 'defineDatabase'),
@@ -119,6 +124,16 @@ function checkedGrants(grants: SqlGrants): SqlGrants {
   for (const [name, value] of Object.entries(grants))
     if (typeof value !== 'boolean') throw invalidArgument(`grants.${name}`, value, 'true or false')
   return { ...grants }
+}
+
+/** A connection from the user's `connect` may run their code in many ways, and not all of them can be detected. */
+function rehearsedCalls({
+  rehearse,
+  connect,
+}: DatabaseOptions<SqliteConnection, unknown, unknown>): Pick<MachineVersion, 'rehearses'> {
+  if (rehearse === undefined) return connect === undefined ? { rehearses: 'sql' } : {}
+  if (typeof rehearse !== 'boolean') throw invalidArgument('rehearse', rehearse, 'true or false')
+  return rehearse ? { rehearses: 'all' } : {}
 }
 
 function connectBuiltIn(path: string): SqliteConnection {

@@ -91,6 +91,8 @@ export interface NativePages extends NativePageLogs {
   ): NativePageStore
   status(store: NativePageStore): NativePageStatus
   unstoredBytes(store: NativePageStore): number
+  /** How many reads of the writer have waited long for the disk since the last call. */
+  takeSlowReadCount(store: NativePageStore): number
   /** What this process can still write to the volume. */
   freeBytes(directory: string): number
   /** See Env::SyncFileSystem (native/os/env.h). */

@@ -43,6 +43,10 @@ export interface NativeSqlite {
   reserveRoomForSeals(connection: NativeConnection): void
   /** Makes the connection read and commit ahead of the log. @returns false if it is in a transaction. */
   readAhead(connection: NativeConnection): boolean
+  /** Gives the connection views of the kind kRehearsal (native/pages/page_store.h). @returns false if it is in a transaction. */
+  markRehearsal(connection: NativeConnection): boolean
+  /** How many reads of cold pages such a connection has started since the last call. */
+  takeFetchCount(connection: NativeConnection): number
   /** False if the program has set an authorizer of its own. */
   isGuarded(connection: NativeConnection): boolean
   /** @param nowMs what SQL on this thread takes for the current time; 0 for the system's clock.

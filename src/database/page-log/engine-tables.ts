@@ -36,7 +36,10 @@ const queueSql = (table: string): Record<'last' | 'first' | 'remove', string> =>
 })
 const [keyQueue, eventQueue] = [queueSql('_clustor_keys'), queueSql('_clustor_events')]
 
-export function findKey({ connection }: WriteCall, key: string): KeyedReply | undefined {
+export function findKey(
+  { connection }: Pick<WriteCall, 'connection'>,
+  key: string,
+): KeyedReply | undefined {
   const row = connection.get('SELECT value FROM _clustor_keys WHERE key = ?', Buffer.from(key))
   return row && keyedReplyOf(row['value'] as Uint8Array)
 }

@@ -33,6 +33,7 @@ import { CallRunner } from './call-runner.js'
 import type { CallFrame, CallHost } from './call-runner.js'
 import type { GroupHead } from './entries.js'
 import { plainEntry } from './note.js'
+import type { Rehearsals } from './rehearsal.js'
 import type { TaskRunner } from './task-runner.js'
 import { VolumeFilled } from './through-faults.js'
 import { WriteParts } from './write-parts.js'
@@ -84,6 +85,7 @@ export interface PageHost
   readonly tasks: TaskRunner
   readonly heldImport: HeldImport
   readonly granter: Granter
+  readonly rehearsals: Rehearsals
 }
 
 interface Batch {
@@ -149,6 +151,19 @@ export class PageExecution implements Execution {
     return log !== null && log.generation === this.#generation && !log.isInvalidated
   }
 
+  rehearse(waiting: () => Iterable<CommittedEntry>): boolean {
+    const { rehearsals, granter, tasks } = this.#host
+    const { state, isConverting } = this.#machine
+    const log = this.#log
+    if (log === null || state.isStale || isConverting || !this.#isIntact) return false
+    if (granter.isGranted || tasks.hasOpenCall || !rehearsals.isDue(log)) return false
+    if (this.#host.unavailableError !== null) return false
+    // Voters must know how long the leader is silent, so the time counts as that of the batch.
+    this.#batch ??= { startMs: performance.now(), callCount: 0 }
+    rehearsals.run(log, waiting(), this.#nowMs)
+    return true
+  }
+
   run(proposal: CommittedEntry, bytesMax: number, waitingCount = 1): ExecutionResult {
     const batch = (this.#batch ??= { startMs: performance.now(), callCount: 0 })
     const { state, isConverting } = this.#machine
@@ -158,6 +173,7 @@ export class PageExecution implements Execution {
       throw new ClustorError('ERR_UNAVAILABLE', 'the leader cannot write to its database')
     }
     this.#nowMs = Math.max(this.#nowMs, timeOf(proposal.payload))
+    this.#host.rehearsals.noteRun()
     const frame = {
       proposal,
       nowMs: this.#nowMs,

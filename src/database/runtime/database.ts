@@ -26,6 +26,7 @@ import type { PageHost, Granter } from '../page-log/execution.js'
 import { SwitchingExecution } from '../page-log/log-switch.js'
 import type { SwitchHost } from '../page-log/log-switch.js'
 import { LostBatches } from '../page-log/lost-batches.js'
+import { Rehearsals } from '../page-log/rehearsal.js'
 import { PageApplier } from '../page-log/page-applier.js'
 import { TaskRunner } from '../page-log/task-runner.js'
 import { DatabaseExecution } from '../statement-log/execution.js'
@@ -120,6 +121,7 @@ export class Database implements DatabasePart, StatementLogHost, PageHost, Switc
   readonly transactions = new Map<string, InteractiveTransaction>()
   readonly stoppedTimers = new StoppedTimers()
   readonly lostBatches = new LostBatches()
+  readonly rehearsals: Rehearsals
   readonly longWork: LongWork
   readonly tasks: TaskRunner
   readonly heldImport = new HeldImport()
@@ -141,6 +143,7 @@ export class Database implements DatabasePart, StatementLogHost, PageHost, Switc
   constructor(machine: MachineParts, migrations: MigrationSet) {
     this.#machine = machine
     this.migrations = migrations
+    this.rehearsals = new Rehearsals(machine)
     this.statements = new ClientStatements(machine, this)
     this.longWork = new LongWork(machine, () => this.node?.isStopped() ?? false)
     this.applier = new SqlApplier(machine, this.longWork, () => (this.#planned = null))

@@ -30,6 +30,8 @@ export interface MachineVersion {
   /** Migrates the state from the preceding version in `MachineCode.versions`. */
   readonly migrate: Handler
   readonly grants?: SqlGrants
+  /** Which calls of a database may run twice, to fetch their cold pages. Absent for none. */
+  readonly rehearses?: 'sql' | 'all'
 }
 
 /** A definition with its predecessors. */

@@ -4,6 +4,7 @@ import { decodeProposal } from '../../apply/command.js'
 import type { SessionStamp } from '../../apply/command.js'
 import { entryOf } from '../../apply/execution.js'
 import type { Execution, ExecutionResult, Hold, PendingEntry } from '../../apply/execution.js'
+import type { CommittedEntry } from '../../apply/state-machine.js'
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { asIndex } from '../../base/ids.js'
 import type { LogIndex, Term } from '../../base/ids.js'
@@ -61,6 +62,8 @@ interface SuspendedBatch extends PendingProposal {
 const batchMsMax = 20
 /** After this many entries, the leader waits until its log is applied. */
 const chainCountMax = 50_000
+/** With fewer proposals, too few reads overlap to pay for a rehearsal. */
+const rehearsalCountMin = 4
 
 export class Executor {
   readonly #parts: ExecutorParts
@@ -162,6 +165,20 @@ export class Executor {
     this.#refused.clear()
   }
 
+  #rehearse(chain: Chain): boolean {
+    const { queue, applier } = this.#parts
+    if (queue.waitingCount < rehearsalCountMin || applier.fence.isFrozen) return false
+    return chain.execution.rehearse?.(() => this.#unrehearsed(chain)) ?? false
+  }
+
+  /** Their indexes are only a guess. */
+  *#unrehearsed({ term, lastIndex }: Chain): Generator<CommittedEntry, void> {
+    for (const { bytes, position } of this.#parts.queue.takeUnrehearsed()) {
+      const { refusal, payload } = decodeProposal(bytes)
+      if (refusal === null) yield { index: asIndex(lastIndex + 1 + position), term, payload }
+    }
+  }
+
   #repeat(): null {
     this.endChain()
     this.#parts.queue.putBack()
@@ -225,6 +242,7 @@ export class Executor {
 
   #fill(chain: Chain, entries: ExecutedEntry[]): BatchWait | null {
     const { queue, settings, ticks } = this.#parts
+    const hasRehearsed = this.#rehearse(chain)
     const { batchBytesMax, batchCountMax } = proposalLimits(settings)
     const endMs = ticks.nowMs() + batchMsMax
     for (let byteCount = 0; queue.nextCall?.kind === entryKinds.normal;) {
@@ -251,6 +269,7 @@ export class Executor {
       byteCount += frameBytesOf(entry)
       const isFull = entries.push(entry) === batchCountMax || byteCount > batchBytesMax / 2
       if (isFull || chain.execution.isOver || ticks.nowMs() >= endMs) break
+      if (hasRehearsed && !queue.isNextRehearsed) break
     }
     return null
   }

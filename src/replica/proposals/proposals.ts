@@ -83,6 +83,7 @@ class ProposalRun {
   /** Null when all have their answer. */
   waiter: ProposalWaiter | null
   onAbort: (() => void) | undefined
+  isRehearsed = false
 
   constructor(call: ProposalCall, position: number, frames: Buffer, start: number) {
     this.call = call
@@ -92,6 +93,11 @@ class ProposalRun {
     this.deadlineMs = call.deadlineMs
     this.waiter = call.waiter
   }
+}
+
+function payloadOf({ frames, start, frameBytes }: ProposalRun): Uint8Array {
+  assertOwned(frames as Buffer)
+  return viewOf(frames as Buffer, start + framePrefixBytes, start + frameBytes - frameTrailerBytes)
 }
 
 /** Proposals of one turn that become entries of one kind. */
@@ -240,13 +246,23 @@ export class ProposalQueue implements Settler {
 
   /** With `takeNext`, it takes the place of `takeBatch` in a queue where each proposal has a call of its own. */
   nextPayload(): Uint8Array {
-    const { frames, start, frameBytes } = this.#waiting.peek() as ProposalRun
-    assertOwned(frames as Buffer)
-    return viewOf(
-      frames as Buffer,
-      start + framePrefixBytes,
-      start + frameBytes - frameTrailerBytes,
-    )
+    return payloadOf(this.#waiting.peek() as ProposalRun)
+  }
+
+  get isNextRehearsed(): boolean {
+    return this.nextCall !== undefined && this.#waiting.peek()?.isRehearsed === true
+  }
+
+  /** In such a queue, yields each waiting proposal at most once. They stay in the queue. */
+  *takeUnrehearsed(): Generator<{ readonly bytes: Uint8Array; readonly position: number }, void> {
+    let position = -1
+    for (const run of this.#waiting) {
+      if (run.waiter === null) continue
+      position += 1
+      if (run.isRehearsed || run.call.kind !== entryKinds.normal) continue
+      run.isRehearsed = true
+      yield { bytes: payloadOf(run), position }
+    }
   }
 
   takeNext(): void {

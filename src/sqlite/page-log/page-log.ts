@@ -14,6 +14,7 @@ import type { DiscardRule, PageEvent } from './discard-rules.js'
 import { PageWriter } from './page-writer.js'
 import type { ConnectionGuard } from './page-writer.js'
 import { decodePosition, encodePosition, fileIdIn } from './position.js'
+import { Rehearser } from './rehearser.js'
 import type { ConnectionSource } from './writing-connection.js'
 
 /** What some calls have changed. It takes effect as a whole. */
@@ -46,6 +47,7 @@ export class PageLog {
   position: LogPosition | null
   /** Changes when layers are dropped or invalidated. */
   generation = 0
+  readonly rehearser: Rehearser
   readonly #native = loadAddon().pages
   readonly #store: NativePageStore
   readonly #log: NativePageLog
@@ -66,6 +68,7 @@ export class PageLog {
     this.#store = store
     this.#log = this.#native.openLog(store)
     this.#writer = new PageWriter(this.#log, source)
+    this.rehearser = new Rehearser(source)
     this.position = decodePosition(position)
     this.#fileId = fileIdIn(position)
   }
@@ -107,6 +110,10 @@ export class PageLog {
   /** The most disk space that the pages of that write still need. */
   get unstagedBytesMax(): number {
     return this.#native.unstagedBytesMax(this.#log)
+  }
+
+  takeSlowReadCount(): number {
+    return this.#native.takeSlowReadCount(this.#store)
   }
 
   /** Measures some pages of the open call. @returns null if they cannot be read. */
@@ -163,6 +170,7 @@ export class PageLog {
 
   /** Another connection has changed the schema. */
   forgetSchema(): void {
+    this.rehearser.close()
     this.#writer.disconnect()
   }
 
@@ -265,6 +273,7 @@ export class PageLog {
   #drop(): void {
     this.#writer.revoke()
     this.#writer.disconnect()
+    this.rehearser.close()
     this.#writer.takeKept()
     this.#native.dropLayers(this.#log)
     this.#layers.clear()

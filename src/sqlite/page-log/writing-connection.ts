@@ -70,8 +70,8 @@ export class WritingConnection {
   #hasDeferredKeys: boolean | null = null
   #needsOwnCommits: boolean | null = null
 
-  /** @param commits whether its commits are kept, as layers. Otherwise the store discards them. */
-  constructor(source: ConnectionSource, commits: 'ahead' | 'discarded') {
+  /** @param commits whether its commits are kept, as layers. Otherwise the store discards them. For `rehearsed`, see Rehearser. */
+  constructor(source: ConnectionSource, commits: 'ahead' | 'discarded' | 'rehearsed') {
     const connection = source.connect()
     const clockChecks = new ClockChecks({
       writer: connection,
@@ -83,13 +83,16 @@ export class WritingConnection {
     this.#connection = connection
     this.#handle = handleOf(connection) as NativeConnection
     try {
-      if (commits === 'ahead' && !this.#native.readAhead(this.#handle))
-        throw new TypeError('connect has left a transaction or a statement open')
+      if (commits === 'ahead' && !this.#native.readAhead(this.#handle)) throw leftOpen()
       connection.exec(setUp)
       liftSizeLimit(connection)
       clockChecks.load()
       const authorizer = Authorizer.of(connection)
       this.#callers = new GuardedDatabase(connection, { authorizer, clockChecks })
+      if (commits === 'rehearsed') {
+        connection.exec('PRAGMA cache_spill = OFF')
+        if (!this.#native.markRehearsal(this.#handle)) throw leftOpen()
+      }
       // What `connect` has done belongs to no call.
       this.#native.takeActivity(this.#handle)
     } catch (error) {
@@ -180,6 +183,10 @@ export class WritingConnection {
 
   totalChanges(): number {
     return this.#native.totalChanges(this.#handle)
+  }
+
+  takeFetchCount(): number {
+    return this.#native.takeFetchCount(this.#handle)
   }
 
   /** Sets a pragma of a caller until the call ends. */
@@ -390,6 +397,9 @@ export class WritingConnection {
 /** SQLite refuses a commit or savepoint during a write with SQLITE_BUSY. Only the message tells that from a lock, which may pass. */
 const isBlockedByOwnWrite = (error: unknown): boolean =>
   error instanceof StorageFault && messageOf(error).endsWith('SQL statements in progress')
+
+const leftOpen = (): TypeError =>
+  new TypeError('connect has left a transaction or a statement open')
 
 const unfinishedWrite = (): TypeError =>
   new TypeError(
