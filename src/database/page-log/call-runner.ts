@@ -28,6 +28,7 @@ import {
 } from '../../machine/state/run-handler.js'
 import type { SqlDatabase } from '../../machine/storage/sql-database.js'
 import { CallStopped } from '../../machine/storage/storage.js'
+import { storeForCall } from '../../sqlite/driver/sql-errors.js'
 import type { WriteCall } from '../../sqlite/page-log/page-writer.js'
 import { sqliteStoreOf } from '../../sqlite/store.js'
 import {
@@ -205,8 +206,10 @@ export class CallRunner {
         { observer, timeoutMs },
       )
       write.connection.assertInTransaction()
-      if (effects.timers.length > 0) changeTimers(write, effects.timers, undefined)
-      for (const event of effects.events) addEvent(write, event)
+      storeForCall(() => {
+        if (effects.timers.length > 0) changeTimers(write, effects.timers, undefined)
+        for (const event of effects.events) addEvent(write, event)
+      })
       return reply
     }
   }
@@ -235,7 +238,7 @@ export class CallRunner {
     if (!fits(reply, bytesMax)) throw resultTooLarge(call.name, bytesMax)
     if (connection.hasWritten && hasGrownTooLarge())
       throw new DatabaseTooLarge(beyondSizeLimit(call.name, sizeMax))
-    this.#remember(write, call.keyed, reply)
+    storeForCall(() => this.#remember(write, call.keyed, reply))
     if (connection.hasWritten || write.flags !== 0) markUsed(write, this.#machine.metadata)
     if (connection.isInTransaction) connection.commit()
     return note.entry(call, nowMs, reply, bytesMax)

@@ -117,6 +117,17 @@ export function own<Value>(run: () => Value): Value {
   }
 }
 
+/** Runs statements of the engine that store a call's result, events or timers. A value beyond the connection's length limit
+ *  rejects that call. */
+export function storeForCall(run: () => void): void {
+  try {
+    run()
+  } catch (error) {
+    const isTooBig = error instanceof StorageFault && resultCodeOf(error.cause) === 'SQLITE_TOOBIG'
+    throw isTooBig ? error.cause : error
+  }
+}
+
 /** Whether a repetition that works in memory may succeed. */
 export const lacksFiles = (error: unknown): boolean =>
   error instanceof StorageFault &&
