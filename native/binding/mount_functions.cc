@@ -7,6 +7,7 @@
 
 #include "binding/convert.h"
 #include "binding/driver_functions.h"
+#include "binding/executor.h"
 #include "binding/handles.h"
 #include "binding/page_functions.h"
 #include "os/stop_signals.h"
@@ -61,8 +62,9 @@ void FinalizeMount(napi_env, void* data, void*) {
 Napi::Value OpenMount(Call info) {
   const auto stale_ms = ToPosition(info[1]);
   const auto timeout_ms = ToPosition(info[2]);
-  if (!info[0].IsString() || !stale_ms || !timeout_ms || !info[3].IsFunction()) {
-    return ThrowUsage(info, "open takes a path, two durations and a function");
+  if (!info[0].IsString() || !stale_ms || !timeout_ms || !info[3].IsFunction() ||
+      !info[4].IsBoolean()) {
+    return ThrowUsage(info, "open takes a path, two durations, a function and a flag");
   }
   const auto served = std::make_shared<ServedMount>();
   auto* const owner = new std::shared_ptr<ServedMount>(served);
@@ -79,7 +81,9 @@ Napi::Value OpenMount(Call info) {
     delete sent;
     return false;
   };
-  served->server = {*stale_ms * kMountNsPerMs, *timeout_ms * kMountNsPerMs, deliver};
+  served->server = {*stale_ms * kMountNsPerMs, *timeout_ms * kMountNsPerMs, deliver,
+                    info[4].As<Napi::Boolean>()};
+  avoids_thread_pool |= served->server.serves_other_drivers;
   served->mount = Mount::Open(info[0].As<Napi::String>(), &served->server);
   if (served->mount != nullptr) return ToHandle(info.Env(), served);
   napi_release_threadsafe_function(served->function, napi_tsfn_abort);
@@ -141,12 +145,15 @@ Napi::Value ConfirmMount(Call info, ServedMount* served) {
   return {};
 }
 
+template <bool only_checks>
 Napi::Value AdoptDraft(Call info) {
   const auto request = FromHandle<MountRequest>(info[0]);
   const std::shared_ptr<PageStore> store = ToPageStore(info[1]);
   if (!request || !store) return ThrowUsage(info, "adopt takes a request and a page store");
   const DraftChanges& changes = request->changes;
-  return Napi::Boolean::New(info.Env(), changes.base.store == store && Draft::Adopt(changes));
+  const bool fits = changes.base.store == store &&
+                    (only_checks ? Draft::IsNewest(changes.base) : Draft::Adopt(changes));
+  return Napi::Boolean::New(info.Env(), fits);
 }
 
 Napi::Value AttachLibrary(Call info) {
@@ -154,6 +161,11 @@ Napi::Value AttachLibrary(Call info) {
   if (!library) return ThrowUsage(info, "attach takes a library");
   KeepVfsDefault(library.get());
   return info.Env().Undefined();
+}
+
+Napi::Value AdmitDriver(Call info) {
+  if (!info[0].IsString()) return ThrowUsage(info, "admitDriver takes a name");
+  return Napi::Boolean::New(info.Env(), Mount::AdmitDriver(info[0].As<Napi::String>()));
 }
 
 Napi::Value EnterDriverCall(Call info) {
@@ -212,8 +224,10 @@ Napi::Object MountFunctions(Napi::Env env) {
       {"beginConfirmation", OfMount<TellOpenMount<&Mount::BeginConfirmation>>},
       {"confirm", OfMount<ConfirmMount>},
       {"endStaleReads", OfMount<TellOpenMount<&Mount::EndStaleReads>>},
-      {"adopt", AdoptDraft},
+      {"adopt", AdoptDraft<false>},
+      {"mayAdopt", AdoptDraft<true>},
       {"attach", AttachLibrary},
+      {"admitDriver", AdmitDriver},
       {"enterCall", EnterDriverCall},
       {"leaveCall", LeaveDriverCall<false>},
       {"leaveFailedCall", LeaveDriverCall<true>},

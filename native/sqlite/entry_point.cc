@@ -8,6 +8,7 @@
 #define CLUSTOR_EXPORT __attribute__((visibility("default")))
 #endif
 
-extern "C" CLUSTOR_EXPORT int sqlite3_extension_init(sqlite3*, char**, clustor::SqliteApi api) {
-  return clustor::LoadIntoSqlite(api);
+extern "C" CLUSTOR_EXPORT int sqlite3_extension_init(sqlite3* loader, char**,
+                                                     clustor::SqliteApi api) {
+  return clustor::LoadIntoSqlite(api, loader);
 }

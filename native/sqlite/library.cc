@@ -2,6 +2,7 @@
 
 #include <cstdio>
 #include <map>
+#include <string_view>
 #include <utility>
 
 #include "os/mutex.h"
@@ -63,6 +64,19 @@ void CountScope(SqliteLibrary* library, int change) {
   library->api->vfs_register(count > 0 ? &library->vfs : library->system_vfs, 1);
 }
 
+// libsql's own VFS is that of SQLite3 Multiple Ciphers, which takes a connection's VFS for its own
+// when it gets a key. So a connection to a plain file gets that VFS back. SQLite has no function
+// for this, but the VFS is the first field of a connection, which the comparison checks.
+void RestoreCipherVfs(SqliteApi api, sqlite3* database) {
+  Registry& registry = TheRegistry();
+  const MutexLock lock(&registry.mutex);
+  const SqliteLibrary& library = registry.entries[api].library;
+  if (!library.has_other_driver) return;
+  if (!std::string_view(library.system_vfs->zName).starts_with("multipleciphers")) return;
+  sqlite3_vfs*& vfs = *reinterpret_cast<sqlite3_vfs**>(database);
+  if (vfs == &library.vfs) vfs = library.system_vfs;
+}
+
 struct Identity {
   std::shared_ptr<DriverConnection> connection;
   int position;
@@ -87,8 +101,9 @@ void NoteClosed(void* data) {
 
 // SQLite calls this for every connection that it opens.
 int NoteConnection(sqlite3* database, char**, SqliteApi api) {
-  NoteMountedConnection(api, database);
+  const bool is_mounted = NoteMountedConnection(api, database);
   ConnectionScope* const scope = current_scope;
+  if (scope == nullptr && !is_mounted) RestoreCipherVfs(api, database);
   if (scope == nullptr) WatchLocalWrites(api, database);
   if (scope == nullptr || scope->library_->api != api) return SQLITE_OK;
   const auto connection = std::make_shared<DriverConnection>(scope->library_);
@@ -106,9 +121,17 @@ int NoteConnection(sqlite3* database, char**, SqliteApi api) {
                                  nullptr, NoteClosed);
 }
 
-int LoadIntoSqlite(SqliteApi api) {
+int LoadIntoSqlite(SqliteApi api, sqlite3* loader) {
   if (api->libversion_number() < kSqliteVersionMin) return SQLITE_ERROR;
-  loaded_library = Register(api);
+  SqliteLibrary* const library = Register(api);
+  // Such a driver may load the addon on any thread, so its connection says what it is for.
+  if (api->exec(loader, "DROP TABLE _clustor_other_driver", nullptr, nullptr, nullptr) ==
+      SQLITE_OK) {
+    library->has_other_driver = true;
+    KeepVfsDefault(library);
+  } else {
+    loaded_library = library;
+  }
   return SQLITE_OK_LOAD_PERMANENTLY;
 }
 

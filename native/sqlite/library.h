@@ -27,10 +27,12 @@ struct SqliteLibrary {
   sqlite3_vfs* system_vfs;
   SqliteApi api;
   char vfs_name[32];
+  // Whether a driver uses it whose methods are not wrapped (src/database/mount/other-drivers.ts).
+  std::atomic<bool> has_other_driver;
 };
 
 // Returns the result of sqlite3_extension_init.
-int LoadIntoSqlite(SqliteApi api);
+int LoadIntoSqlite(SqliteApi api, sqlite3* loader);
 
 // Makes our VFS the default for good, so that every connection can find the mounts.
 void KeepVfsDefault(SqliteLibrary* library);

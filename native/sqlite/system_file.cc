@@ -8,7 +8,8 @@ namespace {
 Status StatusOfVfsResult(int result) {
   if (result == SQLITE_OK) return Status::Ok();
   return Status(result == SQLITE_FULL ? StatusCode::kDiskFull : StatusCode::kIo,
-                "a temporary file of SQLite has failed");
+                "SQLite could not read or write a temporary file; check the free space in "
+                "SQLITE_TMPDIR, TMPDIR or /var/tmp, whichever applies first");
 }
 
 }  // namespace

@@ -48,6 +48,8 @@ struct PagedFile {
   // Bits of Activity.
   uint32_t activity = 0;
   bool is_revoked = false;
+  // See TakeFetchCount.
+  uint32_t fetch_count = 0;
   // The store undoes a transaction by itself, and only SQLite's cache needs the journal. So a
   // connection that is closed after any failure can do without.
   bool omits_next_journal = false;
@@ -88,6 +90,16 @@ int WithView(sqlite3_file* file, Use use) {
   if (paged.view) return use(&*paged.view);
   PageStore::View view(paged.store, paged.view_kind);
   return use(&view);
+}
+
+// After SQLITE_BUSY the connection keeps its cache, which an I/O error would discard.
+int ReadRehearsed(PagedFile* paged, PageStore::View* view, std::span<std::byte> into,
+                  uint64_t offset) {
+  const StatusOr<size_t> bytes = view->ReadAt(offset, into);
+  if (bytes.ok()) return *bytes == into.size() ? SQLITE_OK : SQLITE_IOERR_SHORT_READ;
+  if (bytes.status().code() != StatusCode::kLocked) return SQLITE_IOERR_READ;
+  ++paged->fetch_count;
+  return SQLITE_BUSY;
 }
 
 PageStore::View* WriterOf(sqlite3_file* file) {
@@ -146,7 +158,13 @@ constexpr sqlite3_io_methods kPagedMethods = [] {
   sqlite3_io_methods methods = CommonMethods();
   methods.xClose = DeleteState<PagedFile>;
   methods.xRead = [](sqlite3_file* file, void* to, int count, sqlite3_int64 offset) {
-    return WithView(file, [&](PageStore::View* view) { return Read(view, to, count, offset); });
+    return WithView(file, [&](PageStore::View* view) {
+      PagedFile& paged = StateOf<PagedFile>(file);
+      if (paged.view_kind != PageStore::View::Kind::kRehearsal)
+        return Read(view, to, count, offset);
+      const std::span into(static_cast<std::byte*>(to), static_cast<size_t>(count));
+      return ReadRehearsed(&paged, view, into, static_cast<uint64_t>(offset));
+    });
   };
   methods.xWrite = [](sqlite3_file* file, const void* from, int count, sqlite3_int64 offset) {
     PageStore::View* const writer = WriterOf(file);
@@ -238,10 +256,14 @@ bool IsPagedFile(const sqlite3_file* file) {
   return file != nullptr && file->pMethods == &kPagedMethods;
 }
 
-bool MarkFileAhead(sqlite3_file* file) {
+bool SetViewKind(sqlite3_file* file, PageStore::View::Kind kind) {
   PagedFile& paged = StateOf<PagedFile>(file);
-  if (!paged.view) paged.view_kind = PageStore::View::Kind::kAhead;
+  if (!paged.view) paged.view_kind = kind;
   return !paged.view;
+}
+
+uint32_t TakeFetchCount(sqlite3_file* file) {
+  return std::exchange(StateOf<PagedFile>(file).fetch_count, 0);
 }
 
 uint32_t TakeFileActivity(sqlite3_file* file) {

@@ -46,8 +46,10 @@ int OpenJournalBeside(sqlite3_file* file, const std::shared_ptr<PageStore>& stor
 int OpenSecretFile(sqlite3_vfs* system, sqlite3_file* file, int flags);
 
 bool IsPagedFile(const sqlite3_file* file);
-// See ReadAhead. REQUIRES: IsPagedFile(file).
-bool MarkFileAhead(sqlite3_file* file);
+// Chooses the kind of all later views. False while one is open. REQUIRES: IsPagedFile(file).
+bool SetViewKind(sqlite3_file* file, PageStore::View::Kind kind);
+// How many reads its rehearsals have started since the last call. REQUIRES: IsPagedFile(file).
+uint32_t TakeFetchCount(sqlite3_file* file);
 // See activity.h. REQUIRES for both: IsPagedFile(file).
 uint32_t TakeFileActivity(sqlite3_file* file);
 void RevokeFile(sqlite3_file* file);

@@ -89,6 +89,24 @@ int Increment(MountedPages* pages) {
   return recorded != SQLITE_OK ? recorded : result;
 }
 
+// The same as `sqlite3` runs it: outside any wrapper, and each step on another thread.
+int IncrementOnManyThreads(MountedPages* pages, bool expects_write) {
+  std::vector<std::byte> page(kDatabasePageBytes);
+  int result = SQLITE_OK;
+  const auto run = [&result](auto step) {
+    if (result == SQLITE_OK) std::thread([&] { result = step(); }).join();
+  };
+  run([&] { return pages->BeginUnwrappedRead(expects_write, true); });
+  run([&] { return pages->BeginWrite(); });
+  run([&] { return pages->ReadAt(0, page); });
+  StoreBig32(&page[24], LoadBig32(&page[24]) + 1);
+  run([&] { return pages->WriteAt(0, page); });
+  run([&] { return pages->Commit(); });
+  run([&] { return pages->ConfirmCommit(); });
+  pages->EndRead();
+  return result;
+}
+
 class RequestQueue {
  public:
   bool Push(std::shared_ptr<MountRequest> request) {
@@ -164,6 +182,56 @@ TEST(MountThreads, CountExactlyUntilTheMountIsClosed) {
   CHECK(has_checkpoints);
   CHECK(acknowledged == kCommitCount);
   CHECK(LoadBig32(&ReadAll(&view).value()[24]) == 1 + kCommitCount);
+}
+
+TEST(MountThreads, ShareTheLockOfTheProcessInTurns) {
+  const TemporaryDirectory directory;
+  Random random(1);
+  Replica replica(
+      OpenStore(PosixEnv(), Secrecy::kReadable, NewHost(), directory.path() + "/state.db").value());
+  Database model;
+  CHECK_OK(replica.Propose(&model, 9, &random).status());
+  CHECK_OK(replica.log.Promote(PositionOf(1)));
+  RequestQueue queue;
+  const MountServer server{0, 600'000'000'000, [&](auto request) { return queue.Push(request); },
+                           true};
+  const std::shared_ptr<Mount> mount = Mount::Open("/shared.db", &server);
+  constexpr uint32_t kCommitsPerConnection = 40;
+  std::vector<std::thread> connections(3);
+  for (std::thread& connection : connections) {
+    connection = std::thread([&] {
+      MountedPages pages(mount);
+      for (uint32_t count = 0, attempt = 0; count < kCommitsPerConnection; ++attempt) {
+        count += IncrementOnManyThreads(&pages, attempt % 2 == 0) == SQLITE_OK;
+      }
+    });
+  }
+
+  // The node's ThreadWriter relies on one number, and on a release or a commit between two locks.
+  std::set<uint32_t> numbers;
+  bool is_locked = false;
+  bool is_orderly = true;
+  const size_t commit_count = kCommitsPerConnection * connections.size();
+  for (uint32_t count = 0; count < commit_count;) {
+    const std::shared_ptr<MountRequest> request = queue.Pop();
+    const bool is_lock = request->step == MountStep::kLock;
+    numbers.insert(request->thread);
+    if (request->step != MountStep::kRead)
+      is_orderly &= std::exchange(is_locked, is_lock) != is_lock;
+    if (request->step == MountStep::kCommit) {
+      is_orderly &= Draft::Adopt(request->changes) && !Replicate(&replica).empty();
+      ++count;
+    }
+    const uint32_t lock = is_lock ? uint32_t{MountReply::kHasLock} : 0;
+    mount->Reply(request.get(), {.flags = MountReply::kIsConfirmed | lock, .store = replica.store});
+  }
+  for (std::thread& connection : connections) connection.join();
+  mount->Close(&server);
+
+  PageStore::View view(replica.store);
+  CHECK(is_orderly);
+  CHECK(numbers.size() == 1);
+  CHECK(LoadBig32(&ReadAll(&view).value()[24]) == 1 + commit_count);
 }
 
 TEST(MountThreads, TakeAKeptLockWithoutARequest) {

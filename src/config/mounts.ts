@@ -17,6 +17,8 @@ export interface MountOptions {
   readonly refuseNewCluster?: boolean | undefined
   /** Leaves no file at the path while the database has no tables. Default: false. */
   readonly missingWhenEmpty?: boolean | undefined
+  /** Also serves `sqlite3`, its forks, and `libsql`. If one of their commits fails, the process ends. Default: false. */
+  readonly otherDrivers?: boolean | undefined
   /** SQLite files, and directories of them, that the application may write to although they are not replicated. */
   readonly localDatabases?: readonly string[] | undefined
 }
@@ -40,6 +42,7 @@ const defaults: MountSettings = {
   openTimeoutMs: 300_000,
   refuseNewCluster: false,
   missingWhenEmpty: false,
+  otherDrivers: false,
   localDatabases: [],
 }
 /** With `standby` no other application writes, so a read needs no round trip. */

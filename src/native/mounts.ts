@@ -16,6 +16,7 @@ export const mountSteps = [
   'release',
   'report',
   'local-write',
+  'unserved-driver',
 ] as const
 export const mountReplyFlags = {
   hasLock: 1,
@@ -23,6 +24,7 @@ export const mountReplyFlags = {
   hasEngineWrite: 4,
   keepsLock: 8,
   keepsLockForTransactions: 16,
+  followsFence: 32,
 } as const
 
 /** The result codes of SQLite with which a call on a mount can fail, besides those that its driver reports itself. */
@@ -66,6 +68,7 @@ export interface NativeMounts {
     staleMs: number,
     timeoutMs: number,
     serve: (...request: MountRequestArguments) => void,
+    otherDrivers: boolean,
   ): NativeMount | null
   close(mount: NativeMount): void
   /** @param store null for a commit that is not confirmed. @returns whether the connection was still waiting. */
@@ -85,9 +88,13 @@ export interface NativeMounts {
   endStaleReads(mount: NativeMount): void
   /** See Draft::Adopt. */
   adopt(request: NativeMountRequest, store: NativePageStore): boolean
+  /** Whether `adopt` would succeed. */
+  mayAdopt(request: NativeMountRequest, store: NativePageStore): boolean
 
   /** Lets the connections of a driver find the mounts. */
   attach(library: NativeLibrary): void
+  /** Whether a mount has `otherDrivers`. If none has, each hears the name. */
+  admitDriver(name: string): boolean
   /** See native/sqlite/mount/driver_call.h, and TimedCall in statement_log.h. Keep the name alive until the call is left. */
   enterCall(connection: number, name?: NativeStatementName, isContinued?: true): void
   /** @returns a failure, or else the number of the mounted connection that has compiled SQL or taken a lock, or else the given one. */

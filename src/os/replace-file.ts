@@ -1,3 +1,4 @@
+import { closeSync, fsyncSync, openSync, renameSync, writeFileSync } from 'node:fs'
 import { mkdir, open, rename, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -8,11 +9,19 @@ const renameRetryMs = 50
 
 /** The newest unfinished replacement of each path. */
 const replacements = new Map<string, Promise<void>>()
+let avoidsThreadPool = false
+
+/** From now on, `replaceFile` blocks this thread instead of using libuv's pool. For a node whose application can fill that pool
+ *  with calls that wait for the node: it must store a returning peer before that peer counts towards a majority. */
+export function replaceFilesWithoutThreadPool(): void {
+  avoidsThreadPool = true
+}
 
 /** Puts a small file in the place of another, durably: after a crash there is the old one or the new one, whole. Calls for one
  *  path take effect in their order. @throws what the file system says. */
 export async function replaceFile(path: string, text: string, mode = 0o600): Promise<void> {
-  const replace = (): Promise<void> => writeAndRename(path, text, mode)
+  const replace = (): Promise<void> =>
+    (avoidsThreadPool ? writeAndRenameBlocking : writeAndRename)(path, text, mode)
   const replaced = replacements.get(path)?.then(replace, replace) ?? replace()
   replacements.set(path, replaced)
   try {
@@ -33,6 +42,25 @@ async function writeAndRename(path: string, text: string, mode: number): Promise
   }
   await renameWhenFree(beside, path)
   await syncDirectory(dirname(path))
+}
+
+async function writeAndRenameBlocking(path: string, text: string, mode: number): Promise<void> {
+  const beside = `${path}.next`
+  syncAndClose(openSync(beside, 'w', mode), text)
+  await renameWhenFree(beside, path, () => {
+    renameSync(beside, path)
+    return Promise.resolve()
+  })
+  syncAndClose(openSync(dirname(path), syncOpenFlags))
+}
+
+function syncAndClose(descriptor: number, text?: string): void {
+  try {
+    if (text !== undefined) writeFileSync(descriptor, text)
+    fsyncSync(descriptor)
+  } finally {
+    closeSync(descriptor)
+  }
 }
 
 /** Renames. Windows refuses while a reader or a virus scanner has one of the files open, so there it is retried for two seconds. */

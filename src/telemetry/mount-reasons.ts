@@ -1,10 +1,9 @@
 import type { Facts, MountNoteFacts } from './facts.js'
 import type { ReasonRow } from './reason-row.js'
 
-/** A note whose sentence and remedy come from the mount. @param help the remedy in general, for the documentation. */
-const note = (code: string, meaning: string, help: string): ReasonRow<MountNoteFacts> => ({
-  rank: 'note',
-  canWait: true,
+/** A problem whose sentence and remedy come from the mount. @param help the remedy in general, for the documentation. */
+const problem = (code: string, meaning: string, help: string): ReasonRow<MountNoteFacts> => ({
+  rank: 'data',
   meaning,
   check: null,
   errors: [],
@@ -17,12 +16,19 @@ const note = (code: string, meaning: string, help: string): ReasonRow<MountNoteF
   helpOf: ({ help: own }) => own ?? null,
 })
 
+const note: typeof problem = (...texts) => ({ ...problem(...texts), rank: 'note', canWait: true })
+
 /** The first rows of the table in reasons.ts, so that they come before all other notes. */
 export const mountReasons = {
   'mount-data-elsewhere': note(
     'mount-data-elsewhere',
     'The [record beside a mount](mounts.md#where-the-data-is) names another cluster or database than the one that is mounted now.',
     'Stop the application, and set `dataDir` or the name of the mount back. `clustor sql export PARTITION FILE` saves what it has written since. If the change is intended, delete the record.',
+  ),
+  'mount-not-replicated': problem(
+    'mount-not-replicated',
+    'A real database is at the path of a mount with `otherDrivers`, for example after the application has restored a backup of its own. The mount does not use that file.',
+    'Stop the application, and move the file away with its -wal file, or the next start fails. To keep its data, run `clustor sql import NAME FILE` with a new name, and mount that.',
   ),
   'mount-placeholder-changed': note(
     'mount-placeholder-changed',
@@ -37,7 +43,7 @@ export const mountReasons = {
   'mount-unused': note(
     'mount-unused',
     'No connection has used a mount within 30 seconds of the start of the application.',
-    'Check that `path` is the file that the application opens, in this process, with better-sqlite3 or `node:sqlite`. `clustor why` stops reporting it at the first query.',
+    'Check that `path` is the file that the application opens, in this process, with better-sqlite3 or `node:sqlite`, or with a driver of `otherDrivers`. `clustor why` stops reporting it at the first query.',
   ),
   'mounts-differ': note(
     'mounts-differ',

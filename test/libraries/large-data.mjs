@@ -5,7 +5,8 @@ import { LibsqlDialect } from '@libsql/kysely-libsql'
 import Database from 'better-sqlite3'
 import { sql } from 'drizzle-orm'
 import { drizzle } from 'drizzle-orm/libsql'
-import { Kysely, Migrator } from 'kysely'
+import { Kysely } from 'kysely'
+import { Migrator } from 'kysely/migration'
 
 import {
   createIndex,

@@ -3,12 +3,13 @@ import { copyFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 
+import test from 'ava'
+
 import { loadAddon } from '../../src/native/addon.js'
 import type { NativeAddon } from '../../src/native/addon.js'
 import type { NativePageStore } from '../../src/native/pages.js'
 import { Driver, handleOf } from '../../src/sqlite/driver/extension.js'
-import { connect, hasDriver, neededDriver } from '../sqlite/fixtures/driver.js'
-import { testNeeding } from '../support/needs.js'
+import { connect } from '../sqlite/fixtures/driver.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 type Loader = new (
@@ -36,24 +37,19 @@ function loadSecondCopy(directory: string): () => void {
   }
 }
 
-testNeeding(
-  neededDriver,
-  hasDriver,
-  'a connection gets the page store although another copy of the addon resets the default file system',
-  (t) => {
-    const directory = temporaryDirectory(t)
-    const path = join(directory, 'state.db')
-    const connectElsewhere = loadSecondCopy(directory)
-    let attemptCount = 0
-    const driver = new Driver((file) => {
-      if (file === path && ++attemptCount === 1) connectElsewhere()
-      return connect(file)
-    })
+test('a connection gets the page store although another copy of the addon resets the default file system', (t) => {
+  const directory = temporaryDirectory(t)
+  const path = join(directory, 'state.db')
+  const connectElsewhere = loadSecondCopy(directory)
+  let attemptCount = 0
+  const driver = new Driver((file) => {
+    if (file === path && ++attemptCount === 1) connectElsewhere()
+    return connect(file)
+  })
 
-    const connection = driver.connectPaged(path, emptyStore(loadAddon(), path))
+  const connection = driver.connectPaged(path, emptyStore(loadAddon(), path))
 
-    t.is(attemptCount, 2)
-    t.not(handleOf(connection), undefined)
-    connection.close()
-  },
-)
+  t.is(attemptCount, 2)
+  t.not(handleOf(connection), undefined)
+  connection.close()
+})

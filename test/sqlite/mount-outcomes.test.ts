@@ -1,5 +1,5 @@
 /** The node's side of a mount, on a leader that has lost its followers. Random faults rarely meet that moment. */
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
@@ -7,12 +7,7 @@ import { Deadline } from '../../src/database/mount/deadline.js'
 import type { Draft } from '../../src/database/mount/draft.js'
 import { mountedDatabase } from '../../src/node/databases/mounts.js'
 import type { Replica } from '../../src/replica/replica.js'
-import { testNeeding } from '../support/needs.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { pageCluster, partition } from './fixtures/page-cluster.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 const within = (durationMs: number) => new Deadline(durationMs, new AbortController().signal)
 const payment: Draft = {

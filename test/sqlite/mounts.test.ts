@@ -7,7 +7,7 @@ import type * as Sqlite from '../../src/sqlite.js'
 import { clustor, untilOutput } from '../cluster/command.js'
 import { testNeeding } from '../support/needs.js'
 import type * as Differential from './differential/mounts.js'
-import { hasBuiltInDriver, hasDriver, neededDriver } from './fixtures/driver.js'
+import { hasBuiltInDriver } from './fixtures/driver.js'
 import { createLarge, fillLarge, smallCaches } from './fixtures/large-rows.js'
 import type { App } from './fixtures/mounted-app.js'
 import { MountedCluster, registerUrl } from './fixtures/mounted-cluster.js'
@@ -26,7 +26,7 @@ function test(title: string, body: (t: ExecutionContext) => Promise<void>): void
     })
     await body(t)
   }
-  testNeeding(neededDriver, hasDriver, title, onEmptyTable, ava.serial)
+  ava.serial(title, onEmptyTable)
 }
 
 /** Also checks that the body has exceeded SQLite's caches, and that no file of the application had a readable row. */
@@ -41,7 +41,6 @@ function testWatched(title: string, body: (t: ExecutionContext) => Promise<void>
 
 ava.before(async () => {
   cluster = new MountedCluster(await MountedCluster.prepare({ names: ['n1'] }))
-  if (!hasDriver) return
   const keysFile = cluster.path('keys.json')
   await clustor(['keys', 'create', keysFile])
   await cluster.startInCode('n1', { keysFile })
@@ -148,6 +147,20 @@ for (const [fault, code] of [
             begun(other)
             other.close()
           })
+          const replaced = open()
+          const image = Reflect.apply(Reflect.get(db, 'serialize') as () => unknown, db, [])
+          calls.push(() => {
+            begun(replaced)
+            Reflect.apply(Reflect.get(db, 'deserialize') as (from: unknown) => void, replaced, [
+              image,
+            ])
+          })
+          for (const name of ['close', Symbol.dispose])
+            calls.push(() => {
+              const statement = db.prepare(sql)
+              statement.iterate().next()
+              Reflect.apply(Reflect.get(statement, name) as () => void, statement, [])
+            })
         }
         inject(injected)
         return { outcomes: calls.map(attempt), count: column('SELECT count(*) FROM a')[0] }
@@ -445,8 +458,8 @@ test("after the node's thread has died no half transaction is stored, and connec
 })
 
 testNeeding(
-  `Linux, and ${neededDriver}`,
-  canWatch && hasDriver,
+  'Linux',
+  canWatch,
   "a connection's temporary files stay encrypted while the node has no file open",
   async (t) => {
     const own = new MountedCluster(await MountedCluster.prepare({ names: ['n1'] }))

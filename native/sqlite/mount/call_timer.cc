@@ -6,7 +6,7 @@
 
 namespace clustor {
 
-// These two work on the frame in place, because copying it takes as long as reading the clock.
+// Enter and Leave change the frame in place, because a copy takes as long as reading the clock.
 void CallTimer::Enter(const TimedCall& given) {
   ++depth_;
   Frame& frame = Innermost();

@@ -16,6 +16,8 @@ constexpr uint64_t kGraceNs = 1'000'000'000;
 constexpr uint64_t kCommitNsPerByte = 500;
 // An application may have a database for each of its users.
 constexpr size_t kLocalPathsMax = 1000;
+// See NoteOutage.
+constexpr uint64_t kOutageNs = 1'000'000'000;
 
 struct MountTable {
   Mutex mutex;
@@ -35,9 +37,13 @@ MountTable& TheMountTable() {
   return table;
 }
 
-uint32_t ThisThread() {
+uint32_t NewThreadNumber() {
   static std::atomic<uint32_t> count{0};
-  thread_local const uint32_t number = ++count;
+  return ++count;
+}
+
+uint32_t ThisThread() {
+  thread_local const uint32_t number = NewThreadNumber();
   return number;
 }
 
@@ -47,6 +53,8 @@ MountReply MissingReply(MountStep step, const std::string& cause) {
 }
 
 }  // namespace
+
+Mount::Mount() : process_number_(NewThreadNumber()) {}
 
 std::shared_ptr<Mount> Mount::Open(const std::string& path, const MountServer* server) {
   MountTable& table = TheMountTable();
@@ -59,6 +67,8 @@ std::shared_ptr<Mount> Mount::Open(const std::string& path, const MountServer* s
   mount->server_thread_ = ThisThread();
   mount->local_paths_.clear();
   mount->allows_stale_reads_ = true;
+  mount->outage_end_ns_ = 0;
+  mount->serves_other_drivers_ = server->serves_other_drivers;
   return mount;
 }
 
@@ -84,6 +94,18 @@ void Mount::NoteLocalWrite(const char* path) {
     mount->Deliver(std::make_shared<MountRequest>(
         MountRequest{.step = MountStep::kLocalWrite, .message = path}));
   }
+}
+
+bool Mount::AdmitDriver(const std::string& name) {
+  MountTable& table = TheMountTable();
+  const MutexLock table_lock(&table.mutex);
+  for (const auto& entry : table.mounts) {
+    if (entry.second->serves_other_drivers()) return true;
+  }
+  for (const auto& entry : table.mounts) {
+    entry.second->Tell({.step = MountStep::kUnservedDriver, .message = name});
+  }
+  return false;
 }
 
 void Mount::Close(const MountServer* server) {
@@ -143,9 +165,15 @@ bool Mount::RecallLock(uint32_t thread) {
   return kept_.thread == thread && std::exchange(kept_, {}).is_taken;
 }
 
-std::optional<MountReply> Mount::TakeKeptLock(MountStep step) {
+uint32_t Mount::NumberOf(LockOwner owner) const {
+  return owner == LockOwner::kProcess ? process_number_ : ThisThread();
+}
+
+std::optional<MountReply> Mount::TakeKeptLock(const MountRequest& request) {
+  const MountStep step = request.step;
   const bool is_lock = step != MountStep::kRead && step != MountStep::kCommit;
-  if (!is_lock || kept_.thread != ThisThread() || !allows_stale_reads_) return std::nullopt;
+  if (!is_lock || kept_.thread != NumberOf(request.owner) || !allows_stale_reads_)
+    return std::nullopt;
   const bool is_confirmed =
       kept_.is_for_transactions && kept_.store == confirmed_store_ && IsFresh();
   if (!is_confirmed && step != MountStep::kLockForStatement) return std::nullopt;
@@ -157,7 +185,9 @@ std::optional<MountReply> Mount::TakeKeptLock(MountStep step) {
 
 MountReply Mount::Ask(MountRequest given) {
   const MutexLock lock(&mutex_);
-  if (std::optional<MountReply> reply = TakeKeptLock(given.step)) return std::move(*reply);
+  if (std::optional<MountReply> reply = TakeKeptLock(given)) return std::move(*reply);
+  const bool may_be_shed = given.owner == LockOwner::kProcess && given.step != MountStep::kCommit;
+  if (may_be_shed && MonotonicNowNs() < outage_end_ns_) return {SQLITE_PROTOCOL};
   const auto request = std::make_shared<MountRequest>(std::move(given));
   if (server_ != nullptr && server_thread_ == ThisThread()) {
     return {SQLITE_MISUSE, "a mount cannot be used on the thread of its node; use sqlClient there"};
@@ -166,12 +196,22 @@ MountReply Mount::Ask(MountRequest given) {
     return {SQLITE_PROTOCOL, "the mount or its node is closed; nothing was changed"};
   }
   AwaitReply(request.get());
+  if (may_be_shed) NoteOutage(*request);
   return std::move(*request->reply);
+}
+
+// These connections wait on libuv's threads, and the node may need one of those to recover. So
+// after a wait has timed out, the calls that have queued up behind it fail at once.
+void Mount::NoteOutage(const MountRequest& request) {
+  const uint64_t now_ns = MonotonicNowNs();
+  const bool has_waited = now_ns > request.start_ns + (request.deadline_ns - request.start_ns) / 2;
+  if (request.reply->code == SQLITE_PROTOCOL && has_waited) outage_end_ns_ = now_ns + kOutageNs;
 }
 
 void Mount::Tell(MountRequest request) {
   const MutexLock lock(&mutex_);
-  const bool returns_lock = request.step == MountStep::kRelease && kept_.thread == ThisThread();
+  const bool returns_lock =
+      request.step == MountStep::kRelease && kept_.thread == NumberOf(request.owner);
   if (returns_lock && std::exchange(kept_.is_taken, false)) return;
   Deliver(std::make_shared<MountRequest>(std::move(request)));
 }
@@ -180,7 +220,7 @@ bool Mount::Deliver(const std::shared_ptr<MountRequest>& request) {
   if (server_ == nullptr) return false;
   const Layer& layer = request->changes.layer;
   const uint64_t bytes = uint64_t{layer.extent.page_bytes} * layer.pages.size();
-  request->thread = ThisThread();
+  request->thread = NumberOf(request->owner);
   request->start_ns = MonotonicNowNs();
   request->deadline_ns = request->start_ns + server_->timeout_ns + bytes * kCommitNsPerByte;
   if (server_->deliver(request)) return true;
@@ -224,16 +264,16 @@ bool Mount::IsWriter(uint32_t thread) {
   return std::ranges::find(writers_, thread) != writers_.end();
 }
 
-bool Mount::IsWriting() { return IsWriter(ThisThread()); }
+bool Mount::IsWriting(LockOwner owner) { return IsWriter(NumberOf(owner)); }
 
-void Mount::BeginWriting() {
+void Mount::BeginWriting(LockOwner owner) {
   const MutexLock lock(&mutex_);
-  writers_.push_back(ThisThread());
+  writers_.push_back(NumberOf(owner));
 }
 
-void Mount::EndWriting() {
+void Mount::EndWriting(LockOwner owner) {
   const MutexLock lock(&mutex_);
-  std::erase(writers_, ThisThread());
+  std::erase(writers_, NumberOf(owner));
 }
 
 }  // namespace clustor

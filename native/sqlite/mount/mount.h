@@ -2,6 +2,7 @@
 // channel to the node's thread (docs/explanation/mounts.md). Any thread may call any method.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -27,11 +28,21 @@ enum class MountStep : uint8_t {
   kLockForStatement,
   // Also releases the lock.
   kCommit,
-  // These three get no reply.
+  // These get no reply.
   kRelease,
   kReport,
   // The process has committed to a file that is not mounted.
   kLocalWrite,
+  // The process has loaded a driver that no mount serves.
+  kUnservedDriver,
+};
+
+// Whose write lock a connection uses.
+enum class LockOwner : uint8_t {
+  // For a driver whose methods are wrapped (driver_call.h). Its connections stay on their thread.
+  kThread,
+  // For the other drivers, which run the statements of one transaction on any threads.
+  kProcess,
 };
 
 struct MountReply {
@@ -47,6 +58,9 @@ struct MountReply {
     kKeepsLock = 8,
     // So does its next transaction, if the store is fresh.
     kKeepsLockForTransactions = 16,
+    // The commit is not stored yet, because a migrator's fence had to go first, and the connection
+    // asks again. With kHasEngineWrite, this request has stored that fence on the draft's base.
+    kFollowsFence = 32,
   };
 
   // A result code of SQLite.
@@ -63,9 +77,10 @@ struct MountRequest {
   // For kCommit.
   DraftChanges changes = {};
   bool changes_schema = false;
-  // For kReport; the path for kLocalWrite.
+  // For kReport; the path for kLocalWrite, and the name for kUnservedDriver.
   std::string message = {};
-  // The mount sets the rest. The write lock belongs to a thread.
+  LockOwner owner = LockOwner::kThread;
+  // The mount sets the rest. The node takes the process for one more thread.
   uint32_t thread = 0;
   uint64_t start_ns = 0;
   uint64_t deadline_ns = 0;
@@ -78,10 +93,14 @@ struct MountServer {
   uint64_t timeout_ns = 0;
   // Queues a request for the thread that has opened the mount. False if that is ending.
   std::function<bool(std::shared_ptr<MountRequest>)> deliver;
+  // The option `otherDrivers`.
+  bool serves_other_drivers = false;
 };
 
 class Mount {
  public:
+  Mount();
+
   // Null if the path is mounted already. Connections from an earlier mount of it work again.
   // `server` must live until Close.
   static std::shared_ptr<Mount> Open(const std::string& path, const MountServer* server);
@@ -89,6 +108,8 @@ class Mount {
   static std::shared_ptr<Mount> Find(const char* path);
   // Tells every open mount, usually once for each path.
   static void NoteLocalWrite(const char* path);
+  // Whether any open mount serves other drivers. If none does, each is told the driver's name.
+  static bool AdmitDriver(const std::string& name);
 
   // Fails the requests that wait. Does nothing unless `server` is the current one.
   void Close(const MountServer* server) EXCLUDES(mutex_);
@@ -108,10 +129,15 @@ class Mount {
   void Tell(MountRequest request) EXCLUDES(mutex_);
   // The store, if it may be read without asking. Otherwise null.
   std::shared_ptr<PageStore> FreshStore() EXCLUDES(mutex_);
-  // Whether a connection of the calling thread is in a write transaction.
-  bool IsWriting() EXCLUDES(mutex_);
-  void BeginWriting() EXCLUDES(mutex_);
-  void EndWriting() EXCLUDES(mutex_);
+  // Whether a connection of the calling thread, or of the process, is in a write transaction.
+  bool IsWriting(LockOwner owner) EXCLUDES(mutex_);
+  void BeginWriting(LockOwner owner) EXCLUDES(mutex_);
+  void EndWriting(LockOwner owner) EXCLUDES(mutex_);
+
+  bool serves_other_drivers() const { return serves_other_drivers_; }
+  // Only the connection that has the turn may ask for the lock of the process, or use it.
+  bool TakeTurn() { return !is_turn_taken_.exchange(true); }
+  void EndTurn() { is_turn_taken_ = false; }
 
  private:
   struct KeptLock {
@@ -121,12 +147,19 @@ class Mount {
     std::shared_ptr<PageStore> store = nullptr;
   };
 
-  std::optional<MountReply> TakeKeptLock(MountStep step) REQUIRES(mutex_);
+  uint32_t NumberOf(LockOwner owner) const;
+  std::optional<MountReply> TakeKeptLock(const MountRequest& request) REQUIRES(mutex_);
+  void NoteOutage(const MountRequest& request) REQUIRES(mutex_);
   void SetReply(MountRequest* request, MountReply reply) REQUIRES(mutex_);
   void NoteConfirmed(std::shared_ptr<PageStore> store, uint64_t start_ns) REQUIRES(mutex_);
   bool IsFresh() const REQUIRES(mutex_);
   bool Deliver(const std::shared_ptr<MountRequest>& request) REQUIRES(mutex_);
   void AwaitReply(MountRequest* request) REQUIRES(mutex_);
+
+  // Each mount has its own, so that unrelated connections never look like a deadlock to the node.
+  const uint32_t process_number_;
+  std::atomic<bool> serves_other_drivers_{false};
+  std::atomic<bool> is_turn_taken_{false};
 
   Mutex mutex_;
   CondVar replied_;
@@ -142,6 +175,8 @@ class Mount {
   // When the last commit ended that the store may lack.
   uint64_t committed_ns_ GUARDED_BY(mutex_) = 0;
   bool allows_stale_reads_ GUARDED_BY(mutex_) = true;
+  // Until then, the reads and locks of LockOwner::kProcess fail without waiting.
+  uint64_t outage_end_ns_ GUARDED_BY(mutex_) = 0;
   KeptLock kept_ GUARDED_BY(mutex_);
 };
 

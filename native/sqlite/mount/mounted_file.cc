@@ -21,6 +21,7 @@ struct MountedFile {
     StatementLog::Instance().Close(connection);
   }
 
+  const SqliteLibrary& library;
   const SqliteApi api;
   const bool is_read_only;
   // Its number in the StatementLog.
@@ -37,12 +38,25 @@ struct MountedFile {
 
 MountedPages& PagesOf(sqlite3_file* file) { return StateOf<MountedFile>(file).pages; }
 
+sqlite3_stmt* RunningStatementOf(const MountedFile& file) {
+  sqlite3_stmt* running = file.api->next_stmt(file.database, nullptr);
+  while (running != nullptr && file.api->stmt_busy(running) == 0) {
+    running = file.api->next_stmt(file.database, running);
+  }
+  return running;
+}
+
+// Whether the connection can change nothing but the mount.
+bool HasOnlyMount(const MountedFile& file) {
+  const SqliteApi api = file.api;
+  if (api->libversion_number() < kSchemaNameVersion) return false;
+  return !api->db_filename(file.database, "temp") && !api->db_name(file.database, 2);
+}
+
 // Whether the statement is a transaction of its own, and can change nothing but the mount.
 bool IsSelfContained(const MountedFile& file, sqlite3_stmt* statement) {
   const SqliteApi api = file.api;
-  if (api->libversion_number() < kSchemaNameVersion) return false;
-  if (api->get_autocommit(file.database) == 0) return false;
-  if (api->db_filename(file.database, "temp") || api->db_name(file.database, 2)) return false;
+  if (api->get_autocommit(file.database) == 0 || !HasOnlyMount(file)) return false;
   // BEGIN IMMEDIATE takes its lock before it leaves autocommit mode.
   const char* const sql = api->sql(statement);
   return sql != nullptr && api->strlike("%BEGIN%", sql, 0) != 0;
@@ -53,15 +67,35 @@ bool IsSelfContained(const MountedFile& file, sqlite3_stmt* statement) {
 MountStep FirstStepOf(const MountedFile& file) {
   const SqliteApi api = file.api;
   if (file.is_read_only) return MountStep::kRead;
-  sqlite3_stmt* running = api->next_stmt(file.database, nullptr);
-  while (running != nullptr && api->stmt_busy(running) == 0) {
-    running = api->next_stmt(file.database, running);
-  }
+  sqlite3_stmt* const running = RunningStatementOf(file);
   if (running == nullptr) return MountStep::kRead;
   if (api->stmt_readonly(running) == 0) {
     return IsSelfContained(file, running) ? MountStep::kLockForStatement : MountStep::kLock;
   }
   return api->get_autocommit(file.database) == 0 ? MountStep::kLockIfFree : MountStep::kRead;
+}
+
+// If Node.js links SQLite as a shared library, `sqlite3` and `node:sqlite` have the same one. So
+// only the call shows which driver has made it.
+bool IsUnwrapped(const MountedFile& file) {
+  return file.library.has_other_driver && file.pages.serves_other_drivers() &&
+         !DriverCall::Current().is_running();
+}
+
+int BeginUnwrappedRead(MountedFile& file) {
+  sqlite3_stmt* const running = RunningStatementOf(file);
+  const bool expects_write = !file.is_read_only && running != nullptr &&
+                             file.api->stmt_readonly(running) == 0 && HasOnlyMount(file);
+  return file.pages.BeginUnwrappedRead(expects_write, file.api->get_autocommit(file.database) == 0);
+}
+
+int BeginMountedWrite(MountedFile& file) {
+  // Only a backup writes without a statement. It would replace the engine's tables.
+  if (IsUnwrapped(file) && !file.pages.has_lock() && RunningStatementOf(file) == nullptr) {
+    return file.pages.Refuse(SQLITE_READONLY,
+                             "a backup() into a mount was refused; use clustor sql import instead");
+  }
+  return file.pages.BeginWrite();
 }
 
 int TakeMountedLock(MountedFile& file, int level) {
@@ -70,8 +104,9 @@ int TakeMountedLock(MountedFile& file, int level) {
         SQLITE_CANTOPEN,
         "a mounted database cannot be attached; open it, and attach the other file");
   }
-  if (level != SQLITE_LOCK_SHARED) return file.pages.BeginWrite();
-  const int result = file.pages.BeginRead(FirstStepOf(file));
+  if (level != SQLITE_LOCK_SHARED) return BeginMountedWrite(file);
+  const int result =
+      IsUnwrapped(file) ? BeginUnwrappedRead(file) : file.pages.BeginRead(FirstStepOf(file));
   if (result != SQLITE_OK) return result;
   const bool is_encrypted = file.pages.store()->secrecy() == Secrecy::kEncrypted;
   if (is_encrypted && !file.encryption) file.encryption.emplace();
@@ -172,8 +207,9 @@ constexpr sqlite3_io_methods kMountedMethods = [] {
 
 }  // namespace
 
-int OpenMountedFile(SqliteApi api, sqlite3_file* file, std::shared_ptr<Mount> mount,
+int OpenMountedFile(const SqliteLibrary& library, sqlite3_file* file, std::shared_ptr<Mount> mount,
                     const char* name, int flags) {
+  const SqliteApi api = library.api;
   file->pMethods = nullptr;
   // A mount needs to see each lock, and to know the one connection that takes it.
   if ((flags & SQLITE_OPEN_SHAREDCACHE) != 0 || api->uri_boolean(name, "nolock", 0) != 0 ||
@@ -183,9 +219,10 @@ int OpenMountedFile(SqliteApi api, sqlite3_file* file, std::shared_ptr<Mount> mo
         "a mounted database cannot be opened with cache=shared, nolock or immutable");
   }
   const bool is_read_only = (flags & SQLITE_OPEN_READONLY) != 0;
-  return OpenWithState(file, &kMountedMethods,
-                       new MountedFile{api, is_read_only, StatementLog::Instance().Open(name),
-                                       HiddenSideFiles(name), MountedPages(std::move(mount))});
+  return OpenWithState(
+      file, &kMountedMethods,
+      new MountedFile{library, api, is_read_only, StatementLog::Instance().Open(name),
+                      HiddenSideFiles(name), MountedPages(std::move(mount))});
 }
 
 int OpenMountedJournal(sqlite3_file* file, sqlite3_file* database) {
@@ -196,12 +233,13 @@ bool IsMountedFile(const sqlite3_file* file) {
   return file != nullptr && file->pMethods == &kMountedMethods;
 }
 
-void NoteMountedConnection(SqliteApi api, sqlite3* database) {
+bool NoteMountedConnection(SqliteApi api, sqlite3* database) {
   sqlite3_file* file = nullptr;
   api->file_control(database, nullptr, SQLITE_FCNTL_FILE_POINTER, &file);
-  if (!IsMountedFile(file)) return;
+  if (!IsMountedFile(file)) return false;
   StateOf<MountedFile>(file).database = database;
   api->set_authorizer(database, AuthorizeMounted, &StateOf<MountedFile>(file));
+  return true;
 }
 
 }  // namespace clustor

@@ -1,9 +1,12 @@
 #include "sqlite/mount/mounted_pages.h"
 
 #include <algorithm>
+#include <cstdio>
+#include <cstdlib>
 #include <utility>
 #include <vector>
 
+#include "os/stop_signals.h"
 #include "os/thread.h"
 #include "sqlite/mount/driver_call.h"
 
@@ -13,25 +16,81 @@ namespace {
 // sqlite.org/fileformat2.html, section 1.3.
 constexpr size_t kChangeCounterAt = 24;
 constexpr size_t kCookieAt = 40;
+constexpr size_t kValidForAt = 92;
 // SQLite compares so many bytes from the change counter on, before it trusts its cache.
 constexpr size_t kCacheCheckBytes = 16;
 
-// The caller of the driver gets `code`. SQLite never gets SQLITE_BUSY, for two reasons. Its busy
-// handler would repeat a wait that has already timed out. And it would leave the transaction of a
-// failed COMMIT open, in which a program that does not roll back would lose its later writes.
-int FailCall(int code, const std::string& message) {
-  DriverCall::Current().Fail(code, message.c_str());
-  return code == SQLITE_BUSY ? SQLITE_PROTOCOL : code;
+// Makes `to` show the same database as `from`, under its own next change counter. That undoes the
+// commits between their bases.
+Status CopyDatabase(Draft* from, Draft* to) {
+  std::vector<std::byte> wanted(from->extent().page_bytes);
+  std::vector<std::byte> found(wanted.size());
+  for (uint64_t offset = 0; offset < from->Bytes(); offset += wanted.size()) {
+    RETURN_IF_ERROR(from->ReadAt(offset, wanted).status());
+    const StatusOr<size_t> found_bytes = to->ReadAt(offset, found);
+    RETURN_IF_ERROR(found_bytes.status());
+    if (offset == 0) {
+      const uint32_t counter = LoadBig32(&found[kChangeCounterAt]) + 1;
+      StoreBig32(&wanted[kChangeCounterAt], counter);
+      StoreBig32(&wanted[kValidForAt], counter);
+    }
+    if (*found_bytes == 0 || wanted != found) RETURN_IF_ERROR(to->WriteAt(offset, wanted));
+  }
+  to->Truncate(from->Bytes());
+  return {};
+}
+
+// That of a replaced application (src/cli/register/standby-process.ts).
+constexpr int kRestartExitCode = 75;
+
+// Drivers and libraries ignore a failed commit, or go on as if their transaction were still open.
+[[noreturn]] void EndProcessAfter(const std::string& cause) {
+  std::fprintf(stderr,
+               "clustor: the process ends, because a transaction on a mount has failed, and its "
+               "driver might not report that (otherDrivers): %s\n",
+               cause.c_str());
+  RaiseStopSignal();
+  std::_Exit(kRestartExitCode);
 }
 
 }  // namespace
 
+// The caller of the driver gets `code`. SQLite never gets SQLITE_BUSY, for two reasons. Its busy
+// handler would repeat a wait that has already timed out. And it would leave the transaction of a
+// failed COMMIT open, in which a program that does not roll back would lose its later writes.
+int MountedPages::FailCall(int code, const std::string& message) {
+  if (owner_ == LockOwner::kProcess && phase_ != Phase::kReading) EndProcessAfter(message);
+  DriverCall::Current().Fail(code, message.c_str());
+  return code == SQLITE_BUSY ? SQLITE_PROTOCOL : code;
+}
+
 int MountedPages::BeginRead(MountStep step) {
+  owner_ = LockOwner::kThread;
   if (DriverCall::Current().has_failed()) return SQLITE_PROTOCOL;
   if (std::exchange(wants_lock_, false) && step == MountStep::kRead) step = MountStep::kLockIfFree;
-  if (step != MountStep::kRead && (!DriverCall::Current().is_running() || mount_->IsWriting())) {
+  if (step != MountStep::kRead && (!DriverCall::Current().is_running() || !TakeTurn())) {
     step = MountStep::kRead;
   }
+  return Acquire(step);
+}
+
+// As on a file, a deferred transaction that has only read keeps no other connection from writing.
+// And no lock comes unconfirmed, because nothing could withhold the statement's result.
+int MountedPages::BeginUnwrappedRead(bool expects_write, bool is_explicit) {
+  owner_ = LockOwner::kProcess;
+  is_explicit_ = is_explicit;
+  const int result = Acquire(expects_write && TakeTurn() ? MountStep::kLock : MountStep::kRead);
+  if (result != SQLITE_OK) ReleaseLock();
+  return result;
+}
+
+bool MountedPages::TakeTurn() {
+  if (owner_ == LockOwner::kThread) return !mount_->IsWriting(owner_);
+  if (!has_turn_) has_turn_ = mount_->TakeTurn();
+  return has_turn_;
+}
+
+int MountedPages::Acquire(MountStep step) {
   if (step == MountStep::kRead) {
     if (std::shared_ptr<PageStore> store = mount_->FreshStore()) return Pin(std::move(store));
   }
@@ -45,6 +104,7 @@ int MountedPages::BeginRead(MountStep step) {
 MountReply MountedPages::Ask(MountRequest request) {
   const bool is_read = request.step == MountStep::kRead;
   const uint64_t start_ns = MonotonicNowNs();
+  request.owner = owner_;
   MountReply reply = mount_->Ask(std::move(request));
   DriverCall::Current().timer().NoteWait(is_read, MonotonicNowNs() - start_ns);
   return reply;
@@ -69,18 +129,23 @@ int MountedPages::Pin(std::shared_ptr<PageStore> store) {
 int MountedPages::BeginWrite() {
   if (phase_ != Phase::kReading) return SQLITE_OK;
   if (DriverCall::Current().has_failed()) return SQLITE_PROTOCOL;
-  if (!DriverCall::Current().is_running()) {
+  if (owner_ == LockOwner::kThread && !DriverCall::Current().is_running()) {
     return Refuse(SQLITE_READONLY,
                   "a write was refused, because it did not come through a driver method whose "
-                  "commit clustor can check. If a worker thread made it, import clustor/register "
+                  "commit clustor can check. For sqlite3 or libsql, give the mount otherDrivers = "
+                  "true. If a worker thread made it, import clustor/register "
                   "in each worker thread. If it was a backup() into the mount, use clustor sql "
                   "import instead");
   }
-  // Waiting for another connection of this thread would never end.
-  if (mount_->IsWriting()) return SQLITE_BUSY;
+  // Waiting here for another connection of the same owner might never end. SQLite's busy handler
+  // waits instead, within its time limit.
+  if (!TakeTurn()) return SQLITE_BUSY;
   if (!has_lock_) {
     const MountReply reply = Ask({MountStep::kLock});
-    if (reply.code != SQLITE_OK) return FailCall(reply.code, reply.message);
+    if (reply.code != SQLITE_OK) {
+      ReleaseLock();
+      return FailCall(reply.code, reply.message);
+    }
     has_lock_ = true;
   }
   if (!draft_->IsCurrent()) {
@@ -89,7 +154,7 @@ int MountedPages::BeginWrite() {
     return SQLITE_BUSY_SNAPSHOT;
   }
   if (const int result = ReadHeader(&base_); result != SQLITE_OK) return result;
-  mount_->BeginWriting();
+  mount_->BeginWriting(owner_);
   phase_ = Phase::kWriting;
   return SQLITE_OK;
 }
@@ -103,7 +168,12 @@ int MountedPages::Commit() {
   // SQLite truncates only afterwards.
   draft_->Truncate(uint64_t{header.page_count} * draft_->extent().page_bytes);
   const bool changes_schema = header.cookie != base_.cookie || !trusts_cookie_;
-  const MountReply reply = Ask({MountStep::kCommit, draft_->Changes(), changes_schema});
+  MountReply reply = Ask({MountStep::kCommit, draft_->Changes(), changes_schema});
+  PagesVersion fenced = draft_->version();
+  while ((reply.flags & MountReply::kFollowsFence) != 0) {
+    if ((reply.flags & MountReply::kHasEngineWrite) != 0) ++fenced.commit_count;
+    reply = CommitAfterFence(reply.store, fenced, changes_schema);
+  }
   has_lock_ = false;
   if (reply.code != SQLITE_OK) return FailCall(reply.code, reply.message);
   draft_->Settle();
@@ -111,6 +181,20 @@ int MountedPages::Commit() {
   is_confirmed_ = true;
   phase_ = Phase::kReplicated;
   return SQLITE_OK;
+}
+
+// The copy undoes whatever has followed the draft's base, so the store must be at `fenced`.
+MountReply MountedPages::CommitAfterFence(std::shared_ptr<PageStore> store,
+                                          const PagesVersion& fenced, bool changes_schema) {
+  Draft moved(std::move(store));
+  if (moved.version() != fenced) {
+    return {SQLITE_BUSY,
+            "database is locked: somebody else has written while the migrator took over; nothing "
+            "was stored, so run it again"};
+  }
+  const Status status = CopyDatabase(&*draft_, &moved);
+  if (!status.ok()) return {SQLITE_IOERR_WRITE, status.message() + "; nothing was stored"};
+  return Ask({MountStep::kCommit, moved.Changes(), changes_schema});
 }
 
 int MountedPages::ConfirmCommit() {
@@ -124,9 +208,9 @@ int MountedPages::ConfirmCommit() {
 }
 
 bool MountedPages::EndWrite() {
-  const Phase phase = std::exchange(phase_, Phase::kReading);
+  const Phase phase = phase_;
   if (phase != Phase::kReading) {
-    mount_->EndWriting();
+    mount_->EndWriting(owner_);
     if (phase == Phase::kReplicated) {
       draft_->Outdate();
       Refuse(SQLITE_IOERR_FSYNC,
@@ -136,6 +220,7 @@ bool MountedPages::EndWrite() {
     is_cache_outdated_ |= draft_->has_changes();
     draft_->Discard();
     cached_ = draft_->version();
+    phase_ = Phase::kReading;
   }
   if (!std::exchange(is_confirmed_, true)) ConfirmReads();
   ReleaseLock();
@@ -162,7 +247,10 @@ void MountedPages::ConfirmReads() {
 
 void MountedPages::ReleaseLock() {
   // Another connection of this thread may have taken the lock over.
-  if (std::exchange(has_lock_, false) && !mount_->IsWriting()) mount_->Tell({MountStep::kRelease});
+  if (std::exchange(has_lock_, false) && !mount_->IsWriting(owner_)) {
+    mount_->Tell({.step = MountStep::kRelease, .owner = owner_});
+  }
+  if (std::exchange(has_turn_, false)) mount_->EndTurn();
 }
 
 int MountedPages::ReadAt(uint64_t offset, Page into) {
@@ -213,6 +301,8 @@ int MountedPages::ReadHeader(Header* header) {
 
 int MountedPages::ResultOf(const Status& status, int other_failure) {
   if (status.ok()) return SQLITE_OK;
+  // SQLite would roll back by itself, and the remaining statements would commit one by one.
+  if (owner_ == LockOwner::kProcess && is_explicit_) EndProcessAfter(status.message());
   if (status.IsShortage())
     return Refuse(SQLITE_FULL, "database or disk is full: " + status.message());
   if (status.code() != StatusCode::kClosed) return Refuse(other_failure, status.message());

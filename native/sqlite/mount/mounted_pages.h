@@ -2,6 +2,7 @@
 // and blocks until the node has replicated that (docs/explanation/mounts.md).
 //
 // Its methods return a result code of SQLite, and record a failure in the thread's DriverCall.
+// With LockOwner::kProcess no wrapper would throw that, so a lost transaction ends the process.
 #pragma once
 
 #include <cstdint>
@@ -21,6 +22,8 @@ class MountedPages {
 
   // `step` is kRead, or a lock if the transaction is expected to write.
   int BeginRead(MountStep step);
+  // The same for a driver that is not wrapped. `is_explicit`: whether the program has run BEGIN.
+  int BeginUnwrappedRead(bool expects_write, bool is_explicit);
   int BeginWrite();
   // Call it at each sync, which is the last moment at which SQLite can roll back.
   int Commit();
@@ -34,6 +37,7 @@ class MountedPages {
   int WriteAt(uint64_t offset, ConstPage page);
   void Truncate(uint64_t bytes);
   uint64_t Bytes() const { return draft_ ? draft_->Bytes() : 0; }
+  bool serves_other_drivers() const { return mount_->serves_other_drivers(); }
   bool has_lock() const { return has_lock_; }
   // REQUIRES: a transaction.
   const std::shared_ptr<PageStore>& store() const { return draft_->version().store; }
@@ -65,12 +69,18 @@ class MountedPages {
 
   // Mount::Ask, whose time counts as a wait of the running call.
   MountReply Ask(MountRequest request);
+  int Acquire(MountStep step);
+  MountReply CommitAfterFence(std::shared_ptr<PageStore> store, const PagesVersion& fenced,
+                              bool changes_schema);
+  // Whether no other connection with the same owner keeps this one from asking for the lock.
+  bool TakeTurn();
   int Pin(std::shared_ptr<PageStore> store);
   int ReadHeader(Header* header);
   int WriteFirstPage(ConstPage page);
   void ConfirmReads();
   void ReleaseLock();
   int ResultOf(const Status& status, int other_failure);
+  int FailCall(int code, const std::string& message);
 
   const std::shared_ptr<Mount> mount_;
   // Present while SQLite holds a lock.
@@ -78,7 +88,12 @@ class MountedPages {
   Phase phase_ = Phase::kReading;
   // As the write transaction has found it.
   Header base_;
+  // These two are set when a transaction begins.
+  LockOwner owner_ = LockOwner::kThread;
+  bool is_explicit_ = false;
   bool has_lock_ = false;
+  // See Mount::TakeTurn.
+  bool has_turn_ = false;
   // The last transaction has taken the lock too late, so the next one takes it first.
   bool wants_lock_ = false;
   // Whether the draft's base is known to have every acknowledged write.

@@ -5,7 +5,7 @@ import { isMainThread } from 'node:worker_threads'
 
 import { ClustorError } from '../../base/errors.js'
 import { absolutePlace, withPaths } from '../../os/absolute-paths.js'
-import { attachDrivers } from '../../database/mount/drivers.js'
+import { attachDrivers, attachLoadedOtherDrivers } from '../../database/mount/drivers.js'
 import { claimMountPath } from '../../database/mount/placeholder.js'
 import { writeLastErrorSync } from '../../node/last-error.js'
 import { readApplicationFile } from '../config-file.js'
@@ -62,6 +62,7 @@ function startNode(config: ApplicationConfig, role: NodeRole): void {
   const backupTo = absolutePlace(config.node.backupTo, resolve)
   const node = { ...withPaths(config.node, (path) => resolve(path)), backupTo }
   startNodeThread({ ...config, node, mounts, role })
+  attachLoadedOtherDrivers()
 }
 
 if (isMainThread) {

@@ -20,6 +20,8 @@ export interface Draft {
   readonly isInternal?: true
   /** Makes it a commit of the call. @returns false unless it was written on the newest pages of that log. */
   adopt(log: PageLog, call: WriteCall): boolean
+  /** Adds a write of the engine, once the draft has passed its checks. */
+  readonly finish?: (call: WriteCall) => void
 }
 
 const committed = encodeResult(null)
@@ -71,6 +73,7 @@ function adopt(draft: Draft, { host, log }: WriteLock, call: WriteCall): void {
   if (hasGrownTooLarge())
     throw new ClustorError('ERR_DISK_FULL', beyondSizeLimit('the transaction', bytesMax))
   markUsed(call, metadata)
+  draft.finish?.(call)
 }
 
 const engineSchemaOf = ({ connection }: WriteCall): unknown =>

@@ -29,9 +29,17 @@ interface Source {
 
 /** The methods of statements and tag stores that run SQL. */
 const runningMethods = ['run', 'get', 'all', 'iterate']
+/** Closing a statement commits what its open iterator has written. */
+const closingMethods = ['close', Symbol.dispose]
 const iteratorMethods = ['next', 'return']
 /** Those of a connection, besides `prepare` and `exec`. Closing ends the open statements. */
-const connectionMethods = ['close', 'applyChangeset', 'serialize', 'loadExtension', Symbol.dispose]
+const connectionMethods = [
+  ...closingMethods,
+  'applyChangeset',
+  'serialize',
+  'deserialize',
+  'loadExtension',
+]
 const sqliteOk = 0
 
 /** Wraps the methods of one driver, so that each throws what a mount has met during it (native/sqlite/mount/driver_call.h), and
@@ -83,6 +91,10 @@ export class DriverGuard {
 
   guardStatements(prototype: object): void {
     this.#guardRuns(prototype, (statement) => this.#sources.get(statement))
+    for (const name of closingMethods)
+      wrap(prototype, name, (method, statement, values) =>
+        this.#call(method, statement, values, this.#sources.get(statement), undefined, true),
+      )
   }
 
   /** @param object an iterator, or the prototype of all. */

@@ -8,6 +8,7 @@ import { loadThrough } from '../../sqlite/driver/extension.js'
 import type { Extensible } from '../../sqlite/driver/extension.js'
 import { guardBetterBackups, guardNodeBackups } from './backups.js'
 import { DriverGuard } from './driver-guard.js'
+import { attachOtherDriver } from './other-drivers.js'
 
 type ConnectionClass = new (...settings: unknown[]) => Extensible
 
@@ -16,6 +17,10 @@ interface BetterSqliteAddon {
   Database: ConnectionClass
   readonly Statement: { readonly prototype: object }
   readonly StatementIterator: { readonly prototype: object }
+}
+
+interface NodeSqlite {
+  readonly DatabaseSync?: ConnectionClass
 }
 
 interface NodeSqliteConnection {
@@ -31,19 +36,31 @@ export function attachDrivers(): void {
   loadAddon()
   Object.defineProperty(globalThis, isAttached, { value: true })
   attachNodeSqlite()
-  for (const [file, module] of Object.entries(createRequire(resolve('package.json')).cache))
-    if (file.endsWith('.node')) watchAddon(module?.exports)
+  for (const [, addon] of loadedAddons()) watchAddon(addon)
+  attachLoadedOtherDrivers()
   const dlopen = process.dlopen.bind(process)
-  process.dlopen = (module: { readonly exports?: unknown }, ...rest) => {
-    dlopen(module, ...rest)
+  process.dlopen = (module: { readonly exports?: unknown }, file, ...rest) => {
+    dlopen(module, file, ...rest)
     watchAddon(module.exports)
+    attachOtherDriver(module.exports, file)
   }
 }
 
+/** Call it after mounting, because those drivers are attached only while a mount has `otherDrivers`. */
+export function attachLoadedOtherDrivers(): void {
+  for (const [file, addon] of loadedAddons()) attachOtherDriver(addon, file)
+}
+
+const loadedAddons = (): (readonly [file: string, exports: unknown])[] =>
+  Object.entries(createRequire(resolve('package.json')).cache)
+    .filter(([file]) => file.endsWith('.node'))
+    .map(([file, module]) => [file, module?.exports])
+
 function attachNodeSqlite(): void {
-  const sqlite = loadNodeSqlite() ?? {}
+  // Other runtimes may lack the module, or its extensions.
+  const sqlite = (process.getBuiltinModule('node:sqlite') as NodeSqlite | undefined) ?? {}
   const { DatabaseSync } = sqlite
-  if (DatabaseSync === undefined || !('loadExtension' in DatabaseSync.prototype)) return
+  if (DatabaseSync === undefined || !('loadExtension' in (DatabaseSync.prototype as object))) return
   const sample = new DatabaseSync(':memory:', { allowExtension: true })
   const connection = sample as NodeSqliteConnection
   const statement = connection.prepare('SELECT 1')
@@ -61,17 +78,6 @@ function attachNodeSqlite(): void {
   guard.guardConnections(prototypeOf(sample))
   guardNodeBackups(sqlite, (...source) => guard.isMounted(...source))
   loadAddon().mounts.attach(loadThrough(sample))
-}
-
-/** An application that does not use the module should not get its warning. */
-function loadNodeSqlite(): { readonly DatabaseSync?: ConnectionClass } | undefined {
-  const original = Object.getOwnPropertyDescriptor(process, 'emitWarning') ?? {}
-  process.emitWarning = () => undefined
-  try {
-    return process.getBuiltinModule('node:sqlite')
-  } finally {
-    Object.defineProperty(process, 'emitWarning', original)
-  }
 }
 
 /** better-sqlite3 initializes its binary just before its first connection. */

@@ -8,11 +8,14 @@ import type {
   NativeMount,
   NativeMountRequest,
 } from '../../native/mounts.js'
+import { replaceFilesWithoutThreadPool } from '../../os/replace-file.js'
+import type { PageLog } from '../../sqlite/page-log/page-log.js'
 import type { OpenTransactions } from '../runtime/open-transactions.js'
 import { Deadline } from './deadline.js'
 import type { Draft } from './draft.js'
 import type { MountedDatabase } from './mounted-database.js'
 import { holderStatementsOf } from './statement-recorder.js'
+import type { SubmittedWrite } from './submitted-write.js'
 import { ThreadWriter } from './thread-writer.js'
 
 export interface ServerSettings {
@@ -21,6 +24,7 @@ export interface ServerSettings {
   readonly transactions: OpenTransactions
   readonly staleMs: number
   readonly timeoutMs: number
+  readonly otherDrivers?: boolean
   /** Hears why a call of a connection has failed. */
   readonly onFailure: (message: string) => void
   /** Called for each request of a connection. */
@@ -31,7 +35,23 @@ export interface ServerSettings {
   readonly watchLock?: (thread: number, locking: Promise<void>) => Promise<void>
   /** Hears of a file that the process has written to, and that is not mounted. */
   readonly onLocalWrite?: (path: string) => void
+  /** Hears of a driver that the process has loaded, and that needs `otherDrivers`. */
+  readonly onUnservedDriver?: (name: string) => void
 }
+
+/** The first transaction that changes a mount. */
+export interface FirstCommit {
+  readonly draft: Draft
+  /** It holds the transaction's write lock. */
+  readonly writer: Pick<ThreadWriter, 'commit' | 'release'>
+  readonly deadline: Deadline
+  /** Whether the draft was written on the newest pages of that log. */
+  readonly isCurrent: (log: PageLog) => boolean
+}
+
+/** @returns `fenced` if it has stored one write of the engine directly on the draft's base, and `waited` if it has stored nothing
+ *  in this database. After both, it is called again with the moved draft. */
+export type FirstCommitter = (commit: FirstCommit) => Promise<SubmittedWrite | 'fenced' | 'waited'>
 
 interface Request {
   readonly handle: NativeMountRequest
@@ -43,7 +63,7 @@ interface Request {
 
 /** A deferred transaction may only read, so it waits no longer than this for another writer. */
 const optionalLockMs = 2_000
-const { hasLock, isConfirmed, hasEngineWrite, keepsLock, keepsLockForTransactions } =
+const { hasLock, isConfirmed, hasEngineWrite, keepsLock, keepsLockForTransactions, followsFence } =
   mountReplyFlags
 
 /** Answers the requests of the connections that other threads have opened on one path (native/sqlite/mount/mount.h). */
@@ -54,19 +74,25 @@ export class MountServer {
   readonly #settings: ServerSettings
   readonly #writers = new Map<number, ThreadWriter>()
   readonly #closing = new AbortController()
+  #commitFirst: FirstCommitter | null = null
   #isUsed = false
   #waitingCount = 0
 
   /** @throws ERR_LOCKED if the path is mounted already. */
   constructor(database: MountedDatabase, settings: ServerSettings) {
-    const { path, staleMs, timeoutMs } = settings
-    const mount = this.#native.open(path, staleMs, timeoutMs, (...request) =>
-      this.#receive(request),
+    const { path, staleMs, timeoutMs, otherDrivers = false } = settings
+    const mount = this.#native.open(
+      path,
+      staleMs,
+      timeoutMs,
+      (...request) => this.#receive(request),
+      otherDrivers,
     )
     if (mount === null)
       throw new ClustorError('ERR_LOCKED', `${path} is mounted already; close that mount first`, {
         fields: { path },
       })
+    if (otherDrivers) replaceFilesWithoutThreadPool()
     this.#mount = mount
     this.#database = database
     this.#settings = settings
@@ -105,10 +131,16 @@ export class MountServer {
     this.#native.endStaleReads(this.#mount)
   }
 
+  /** Hands each commit to a migrator, until one has succeeded. */
+  interceptFirstCommit(commitFirst: FirstCommitter): void {
+    this.#commitFirst = commitFirst
+  }
+
   #receive([handle, number, thread, leftMs, changesSchema, report]: MountRequestArguments): void {
     const step = mountSteps[number]
     if (step === 'report') this.#settings.onFailure(report)
     else if (step === 'local-write') this.#settings.onLocalWrite?.(report)
+    else if (step === 'unserved-driver') this.#settings.onUnservedDriver?.(report)
     else if (step === 'release') this.#writers.get(thread)?.release()
     else {
       this.#isUsed = true
@@ -164,7 +196,16 @@ export class MountServer {
   async #commit({ handle, thread, deadline, changesSchema }: Request): Promise<void> {
     const draft: Draft = { changesSchema, adopt: ({ store }) => this.#native.adopt(handle, store) }
     const writer = this.#writerOf(thread)
-    const write = await writer.commit(draft, deadline)
+    const isCurrent = ({ store }: PageLog): boolean => this.#native.mayAdopt(handle, store)
+    const write = await (this.#commitFirst?.({ draft, writer, deadline, isCurrent }) ??
+      writer.commit(draft, deadline))
+    if (write === 'fenced' || write === 'waited') {
+      const { store } = await this.#database.read(deadline)
+      const flags = followsFence | (write === 'fenced' ? hasEngineWrite : 0)
+      this.#native.reply(this.#mount, handle, flags, store)
+      return
+    }
+    this.#commitFirst = null
     this.#settings.onCommit?.()
     // A replica that has applied the commit has every write that was acknowledged before it.
     const store = write.isApplied ? write.log.store : null

@@ -33,6 +33,7 @@ export class MountedDatabase {
   readonly #undecided = new Map<SubmittedWrite, () => boolean>()
 
   #claim: Claim | null = null
+  #checkLock: ((machine: MachineParts) => void) | null = null
 
   constructor(ports: ReplicaPorts) {
     this.#ports = ports
@@ -46,6 +47,11 @@ export class MountedDatabase {
   /** From now on, reads and commits succeed only while the database holds the fence of that claim. */
   restrictTo(claim: Claim): void {
     this.#claim = claim
+  }
+
+  /** From now on, `lock` fails or waits while `check` throws. It sees the newest state. */
+  checkEachLock(check: (machine: MachineParts) => void): void {
+    this.#checkLock = check
   }
 
   /** Whether an active application may keep the lock although it is not writing. */
@@ -101,7 +107,8 @@ export class MountedDatabase {
         this.read(deadline),
       ])
       if (taken.status === 'fulfilled') {
-        if (read.status === 'fulfilled' && taken.value.readsCommitted) return taken.value
+        if (read.status === 'fulfilled' && taken.value.readsCommitted)
+          return this.#checked(taken.value)
         taken.value.release()
       }
       if (read.status === 'rejected') throw read.reason
@@ -130,6 +137,16 @@ export class MountedDatabase {
       write = await this.#attempt(draft, lock, deadline, { isLast: true })
     }
     return write
+  }
+
+  #checked(lock: WriteLock): WriteLock {
+    try {
+      this.#checkLock?.(lock.host.machine)
+      return lock
+    } catch (error) {
+      lock.release()
+      throw error
+    }
   }
 
   /** @returns null if it has certainly not committed. */

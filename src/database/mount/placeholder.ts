@@ -18,6 +18,7 @@ const placeholder =
   'For a plain SQLite file, run: clustor sql export PARTITION FILE\n'
 /** Processes that start together may each have appended the text. */
 const placeholderBytesMax = 16 * placeholder.length
+const pageBytesMin = 512
 
 /** Creates the placeholder if it is missing. @returns the path as SQLite resolves it.
  *  @throws ERR_FILE_EXISTS if a mount would hide data; ERR_NOT_WRITABLE */
@@ -54,16 +55,23 @@ export function restorePlaceholder(path: string): boolean {
   }
 }
 
+/** `database`: it was replaced with a SQLite file. */
+export type PlaceholderChange = 'deleted' | 'replaced' | 'database'
+
 /** A file that cannot be read counts as intact. */
-export async function inspectPlaceholder(path: string): Promise<'intact' | 'deleted' | 'replaced'> {
+export async function inspectPlaceholder(path: string): Promise<'intact' | PlaceholderChange> {
   try {
     const stats = await stat(path)
     const mayBeIntact = stats.isFile() && stats.size > 0 && stats.size <= placeholderBytesMax
-    return mayBeIntact && isPlaceholder(await readFile(path, 'utf8')) ? 'intact' : 'replaced'
+    if (mayBeIntact && isPlaceholder(await readFile(path, 'utf8'))) return 'intact'
+    return stats.isFile() && isDatabaseSize(stats.size) ? 'database' : 'replaced'
   } catch (error) {
     return (error as NodeJS.ErrnoException).code === 'ENOENT' ? 'deleted' : 'intact'
   }
 }
+
+/** It does not read the header: closing the file would drop the locks of a SQLite in this process, and an encrypted file has none. */
+const isDatabaseSize = (bytes: number): boolean => bytes > 0 && bytes % pageBytesMin === 0
 
 function writeIfEmpty(path: string): void {
   if (bytesOf(path) === 0) writeFileSync(path, placeholder, { flag: 'a' })

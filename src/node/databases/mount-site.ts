@@ -15,7 +15,9 @@ import {
   removePlaceholder,
   restorePlaceholder,
 } from '../../database/mount/placeholder.js'
+import type { PlaceholderChange } from '../../database/mount/placeholder.js'
 import type { MountNoteFacts } from '../../telemetry/facts.js'
+import { mountReasons } from '../../telemetry/mount-reasons.js'
 import type { MountNoteCode } from '../../telemetry/mount-reasons.js'
 import { deviceOf } from '../common/volumes.js'
 
@@ -57,7 +59,7 @@ export class MountSite {
   readonly #isEmpty: SiteParts['isEmpty']
   readonly #onInspect: SiteParts['onInspect']
   #recordNote: MountNote | null = null
-  #change: 'deleted' | 'replaced' | null = null
+  #change: PlaceholderChange | null = null
   /** Whether the option `missingWhenEmpty` has removed the placeholder. */
   #isHidden = false
 
@@ -109,7 +111,9 @@ export class MountSite {
   notes(node: string): MountNote[] {
     const { path, partition: subject } = this
     const notes = this.#recordNote === null ? [] : [this.#recordNote]
-    if (this.#change !== null) {
+    if (this.#change === 'database') {
+      notes.push(this.#databaseNote(node))
+    } else if (this.#change !== null) {
       const sentence = `${path} on ${node} was ${this.#change}, but it is only a placeholder: the database ${subject} is unchanged`
       notes.push({ code: 'mount-placeholder-changed', subject, sentence })
     }
@@ -118,6 +122,15 @@ export class MountSite {
       notes.push({ code: 'mount-unused', subject, sentence })
     }
     return notes
+  }
+
+  /** Without `otherDrivers` it stays a note, because scripts rely on a changed placeholder leaving the exit code of `why` at 0. */
+  #databaseNote(node: string): MountNote {
+    const { path, partition: subject, settings } = this
+    const sentence = `${path} on ${node} is a local database in the place of the mount of ${subject}. Its data is not replicated or backed up, and no other node has it`
+    if (settings.otherDrivers) return { code: 'mount-not-replicated', subject, sentence }
+    const help = `${mountReasons['mount-not-replicated'].help} For \`sqlite3\` or \`libsql\`, give the mount \`otherDrivers = true\`.`
+    return { code: 'mount-placeholder-changed', subject, sentence, help }
   }
 
   #elsewhereNote(

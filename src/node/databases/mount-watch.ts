@@ -72,6 +72,16 @@ export class MountWatch {
     this.#logNew()
   }
 
+  /** It is no note of `why`, because the application may use that driver for something else. */
+  logUnservedDriver(name: string): void {
+    const sentence = `The application on ${this.#ports.config.nodeId} has loaded ${name}, which can use a mount only with otherDrivers = true`
+    this.#log(
+      { reason: 'mount-driver-unserved', subject: name },
+      sentence,
+      'If it opens a mounted path, add that option to the mount. Without it, that driver fails there, or with missingWhenEmpty writes to a local file that is not replicated.',
+    )
+  }
+
   notes(): MountNote[] {
     const passing = [...this.#sites].flatMap(({ passingNotes }) => [...passingNotes])
     return [...this.#lastingNotes(), ...passing.flatMap((find) => find() ?? [])]
@@ -147,14 +157,19 @@ export class MountWatch {
   }
 
   #logNew(): void {
-    const { logger } = this.#ports
     for (const { code, subject, sentence, help } of this.#lastingNotes()) {
-      if (this.#logged.has(sentence)) continue
-      this.#logged.add(sentence)
       const remedy = mountReasons[code].help.replace('DATA_DIR', () => shellWord(this.#dataDir))
-      const message = `${sentence}. ${help ?? remedy}`
-      if (logger === undefined) process.emitWarning(message, { code: 'CLUSTOR_MOUNT' })
-      else logger.warn({ reason: code, subject }, message)
+      this.#log({ reason: code, subject }, sentence, help ?? remedy)
     }
+  }
+
+  /** Once for each sentence. */
+  #log(fields: Record<'reason' | 'subject', string>, sentence: string, remedy: string): void {
+    if (this.#logged.has(sentence)) return
+    this.#logged.add(sentence)
+    const { logger } = this.#ports
+    const message = `${sentence}. ${remedy}`
+    if (logger === undefined) process.emitWarning(message, { code: 'CLUSTOR_MOUNT' })
+    else logger.warn(fields, message)
   }
 }

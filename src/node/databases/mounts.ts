@@ -65,7 +65,9 @@ export function withhold(mount: Mount): void {
 }
 
 /** The mount as `Applications.standBy` takes it. */
-export function standbyMountOf(mount: Mount): StandbyMount {
+export function standbyMountOf(
+  mount: Mount,
+): StandbyMount & Pick<MountServer, 'interceptFirstCommit'> {
   const parts = partsOf.get(mount)
   invariant(parts !== undefined, 'P16', { path: mount.path })
   const { database, server, site } = parts
@@ -76,6 +78,7 @@ export function standbyMountOf(mount: Mount): StandbyMount {
     database,
     confirm: (deadline) => server.confirm(deadline),
     endStaleReads: () => server.endStaleReads(),
+    interceptFirstCommit: (commitFirst) => server.interceptFirstCommit(commitFirst),
   }
 }
 
@@ -203,6 +206,7 @@ export class Mounts {
         onUse: () => (site.isUsed = true),
         onCommit: () => site.reveal(),
         onLocalWrite: (file) => this.#watch.noteLocalWrite(file),
+        onUnservedDriver: (name) => this.#watch.logUnservedDriver(name),
       })
       this.#servers.set(server, partition)
       return server

@@ -8,7 +8,7 @@ import type { HeldLock, WithLockOptions } from '../../client/cluster-lock.js'
 import type { ClusterAdministration } from '../../control-plane/administration.js'
 import { administrationCalls } from '../../control-plane/administration.js'
 import type { MountOptions } from '../../config/mounts.js'
-import { attachDrivers } from '../../database/mount/drivers.js'
+import { attachDrivers, attachLoadedOtherDrivers } from '../../database/mount/drivers.js'
 import { KeyValueClient } from '../../key-value/client.js'
 import type { AnyDefinition } from '../../machine/handle.js'
 import type { Replicated } from '../../machine/leader-job.js'
@@ -109,6 +109,7 @@ export class ThreadNode {
   async mount(partition: string, path: string, options: MountOptions = {}): Promise<Mount> {
     attachDrivers()
     const mounted = await this.#calls.call<string>('node', 'mount', [partition, path, options])
+    attachLoadedOtherDrivers()
     let closed: Promise<void> | undefined
     return {
       path: mounted,
