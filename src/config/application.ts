@@ -11,6 +11,8 @@ export interface ApplicationSettings {
   readonly failoverMs: number
   /** For how long the active application's event loop may be blocked before its process is ended; 0 for no limit. */
   readonly blockedMsMax: number
+  /** Whether a separate migrator replaces the active application before its first write. */
+  readonly migratorTakesOver: boolean
 }
 
 const failoverLimitsMs = { min: 500, usual: 5_000, max: 60 * 60_000 }
@@ -22,6 +24,7 @@ export const applicationSettingNames: readonly string[] = [
   'standby',
   'failoverMs',
   'blockedMsMax',
+  'migratorTakesOver',
 ] satisfies (keyof ApplicationSettings)[]
 
 /** Separates them from the settings of the node. @throws ERR_INVALID_ARGUMENT */
@@ -31,6 +34,7 @@ export function splitApplicationSettings(
     standby = false,
     failoverMs,
     blockedMsMax = 0,
+    migratorTakesOver = false,
     ...settings
   }: Readonly<Record<string, unknown>>,
   source: (name: string) => string,
@@ -42,6 +46,7 @@ export function splitApplicationSettings(
     standby,
     failoverMs: readFailoverMs(failoverMs, source('failoverMs')),
     blockedMsMax: readBlockedMsMax(blockedMsMax, standby, source('blockedMsMax')),
+    migratorTakesOver: readTakesOver(migratorTakesOver, standby, source('migratorTakesOver')),
   }
   return { application, settings }
 }
@@ -64,6 +69,13 @@ function readBlockedMsMax(value: unknown, standby: boolean, source: string): num
     )
   if (!standby) throw invalid('blockedMsMax', source, 'needs standby = true')
   return durationMs
+}
+
+function readTakesOver(value: unknown, standby: boolean, source: string): boolean {
+  if (typeof value !== 'boolean')
+    throw invalid('migratorTakesOver', source, 'must be true or false')
+  if (value && !standby) throw invalid('migratorTakesOver', source, 'needs standby = true')
+  return value
 }
 
 function readMain(value: unknown, source: string): string | null {

@@ -68,6 +68,16 @@ export const applicationReasons = {
       `${node} hears of no active application of ${partition}, and has not taken over${typeof overdue?.obstacle === 'string' ? `: ${overdue.obstacle}` : ''}`,
     help: 'A takeover is a write to each mounted database, so resolve what else `clustor why` reports, and start the application on a node. If another node is active, check the connection to it.',
   }),
+  'application-outdated': row<ApplicationFacts>({
+    ...common,
+    rank: 'note',
+    canWait: true,
+    meaning: 'A separate migrator has written while the application with `standby` kept running.',
+    find: where(({ migratedBy }) => migratedBy !== null),
+    sentence: ({ partition, migratedBy }, node) =>
+      `A migrator on ${String(migratedBy)} has changed ${partition} under the application on ${node}, whose later writes may miss that migration`,
+    help: 'Move the application to an updated node with `clustor handover NODE`, and check the rows that it has written since. Set `migratorTakesOver = true` for the next deployment.',
+  }),
   'no-standby': row<ApplicationFacts>({
     ...common,
     rank: 'note',

@@ -183,6 +183,8 @@ export interface CertificateFacts {
   readonly hosts: readonly string[]
   /** Where `clustor security issue` has put it; null for a certificate from elsewhere. */
   readonly directory: string | null
+  /** Why the nodes of `cluster` reject it; absent if it fits. */
+  readonly misfit?: { readonly check: string; readonly text: string; readonly cluster: string }
 }
 
 /** How this node's clock differs from those of other nodes. */
@@ -472,6 +474,8 @@ export interface ApplicationFacts {
   readonly isActiveHere: boolean
   /** For how long this node's application has been blocked, without its waits for a mount. */
   readonly blockedMs: number
+  /** The node whose migrator has written while this node's application was active. */
+  readonly migratedBy: string | null
   /** Whether the cluster has other nodes, but none of them waits. */
   readonly lacksStandby: boolean
   /** 0 once an application has outlasted its start. */

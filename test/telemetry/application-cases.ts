@@ -16,6 +16,7 @@ const quiet: ApplicationFacts = {
   isRunning: false,
   isActiveHere: false,
   blockedMs: 9_750,
+  migratedBy: null,
   lacksStandby: false,
   crashCount: 0,
   overdue: null,
@@ -39,6 +40,10 @@ export const applicationCases: Record<keyof typeof applicationReasons, Case> = {
   'application-inactive': caseOf(
     { overdue: { obstacle: 'shop is frozen' } },
     'n1 hears of no active application of shop, and has not taken over: shop is frozen.',
+  ),
+  'application-outdated': caseOf(
+    { migratedBy: 'n2' },
+    'A migrator on n2 has changed shop under the application on n1, whose later writes may miss that migration.',
   ),
   'no-standby': caseOf(
     { isActiveHere: true, lacksStandby: true },

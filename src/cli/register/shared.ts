@@ -15,7 +15,7 @@ export interface StartConfig extends ApplicationConfig {
 export interface ThreadData extends StartConfig {
   /** One of `phases`, in shared memory, because the application's thread waits for it without its event loop. */
   readonly phase: Int32Array
-  /** The node's thread raises it each second, because a standby waits without a time limit. */
+  /** A flag that the node's thread sets each second, so that a waiting standby notices if that thread has died. */
   readonly pulse: Int32Array
   /** With `standby`, the application's thread raises it while its event loop turns. */
   readonly turn: Int32Array
@@ -55,3 +55,7 @@ export const startLockWaitMs = ({
   openTimeoutMs,
   startLockMs,
 }: ApplicationConfig['mounts'][number]): number => openTimeoutMs + 8 * startLockMs
+
+/** The longest wait for the release of the fences, when a process with `standby` ends. */
+export const releaseMsOf = ({ node }: ApplicationConfig): number =>
+  Math.max(1_000, node.options.shutdownTimeoutMs / 2)

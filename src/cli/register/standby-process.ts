@@ -7,14 +7,13 @@ import type { Mount } from '../../node/databases/mounts.js'
 import { applicationsOf } from '../../node/standby/applications.js'
 import { BlockedWatch } from './blocked-watch.js'
 import type { Standby } from '../../node/standby/standby.js'
-import { note, noteError } from './shared.js'
+import { note, noteError, releaseMsOf } from './shared.js'
 import type { ThreadData } from './shared.js'
 
 /** EX_TEMPFAIL of sysexits.h. It is not 0, so that every service manager starts the process again. */
 const replacedExitCode = 75
 /** A deposed application may still answer from its caches, so its node gets little time to close. */
 const deposedMs = 1_000
-const releaseMsMin = 1_000
 const firstNoteMs = 1_000
 const obstacleNoteMs = 10_000
 
@@ -65,18 +64,18 @@ export class StandbyProcess {
         mounts.forEach(abandonTransactions)
         const message = `the application is ended, because its event loop has been blocked for ${blockedMs} ms (blockedMsMax)`
         // A standby begins sooner if the release is stored before the process ends.
-        this.#end(new ClustorError('ERR_DEPOSED', message), run, this.#releaseMs + deposedMs)
+        this.#end(
+          new ClustorError('ERR_DEPOSED', message),
+          run,
+          releaseMsOf(this.#config) + deposedMs,
+        )
       },
     })
   }
 
   async release(how: ApplicationEnding): Promise<void> {
     this.#blocked?.close()
-    await this.#standby?.release(how, this.#releaseMs)
-  }
-
-  get #releaseMs(): number {
-    return Math.max(releaseMsMin, this.#config.node.options.shutdownTimeoutMs / 2)
+    await this.#standby?.release(how, releaseMsOf(this.#config))
   }
 
   #waitingNote({ nodeId }: Node): string {

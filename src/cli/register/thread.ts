@@ -10,6 +10,8 @@ import { loadAddon } from '../../native/addon.js'
 import { abandonTransactions, offerAfter, withhold } from '../../node/databases/mounts.js'
 import type { Mount } from '../../node/databases/mounts.js'
 import { openHostedNode, sayTroubles } from '../hosted-node.js'
+import { watchMigrator } from './migrator-process.js'
+import type { MigratorEnd } from './migrator-process.js'
 import { note, noteError, noteNodeError, phases } from './shared.js'
 import type { ThreadData, ThreadMessage } from './shared.js'
 import { StandbyProcess } from './standby-process.js'
@@ -39,6 +41,7 @@ const stopped: Promise<ApplicationEnding> = Promise.race([
 ])
 /** They resolve when the start locks are released. */
 const releases: Promise<unknown>[] = []
+let endMigrator: MigratorEnd | null = null
 
 process.on('exit', () => {
   if (standby !== null && standby.exitCode !== null) native.endProcess(standby.exitCode)
@@ -76,6 +79,7 @@ async function open(run: NodeRun): Promise<NodeProgram> {
     start: () => start(node, run),
     drain: async () => {
       await standby?.release(await stopped)
+      await endMigrator?.(await stopped)
       await Promise.race([Promise.all(releases), pause(config.options.shutdownTimeoutMs)])
       await node.drain()
     },
@@ -97,9 +101,10 @@ async function start(node: Node, run: NodeRun): Promise<void> {
     opened.push(mount)
     all.push([settings, mount])
   }
+  const current = all.map(([, mount]) => mount)
+  if (data.standby && standby === null) endMigrator = watchMigrator(node, current, data)
   // After a rejoin the application is running already.
   if (Atomics.load(phase, 0) === phases.mounted) return
-  const current = all.map(([, mount]) => mount)
   if (standby === null) {
     await offerAfter(current, takeStartLocks(node, all))
     enter(phases.mounted)

@@ -223,6 +223,7 @@ export class TypedPartitions {
       connectedNodes: () =>
         transport.status().flatMap(({ node, state }) => (state === 'connected' ? node : [])),
       assertGateOpen: () => authority.assertMayUse('standby'),
+      mayUse: (gate) => authority.mayUse(gate),
       delayDrain: () => this.transactions.add(),
       replica: (name) => this.#replica(name),
       database: (name) => mountedDatabase(name, () => this.#replica(name)),

@@ -1,4 +1,5 @@
 /** What the applications with `standby` say of themselves, on a datagram channel. None of it is stored, and safety does not depend on it. */
+import type { ApplicationFence } from '../../database/standby/fence.js'
 import type { SettingPorts } from '../../telemetry/setting-exchange.js'
 
 export interface Announcement {
@@ -23,6 +24,7 @@ export class Announcements {
   readonly #channel: ReturnType<SettingPorts['channel']>
   /** The last one of each node, this one included. */
   readonly #heard = new Map<string, Heard>()
+  readonly #startMs = performance.now()
 
   constructor(ports: Pick<SettingPorts, 'node' | 'peers' | 'channel'>) {
     this.#ports = ports
@@ -44,6 +46,12 @@ export class Announcements {
   silenceOf({ node, id }: { readonly node: string; readonly id: string }): number {
     const heard = this.#heard.get(node)
     return heard?.id === id && heard.role === 'active' ? performance.now() - heard.atMs : Infinity
+  }
+
+  /** Whether the process of a fence has been heard lately on another node, or this node has not listened for long enough to tell. */
+  mayRunElsewhere(fence: ApplicationFence): boolean {
+    if (fence.ended !== undefined || fence.node === this.#ports.node) return false
+    return Math.min(this.silenceOf(fence), performance.now() - this.#startMs) < fence.failoverMs
   }
 
   isActiveOn(node: string): boolean {

@@ -2,6 +2,7 @@
 import type { ApplicationStatus } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import { databaseOf } from '../../database/runtime/database.js'
+import { fenceOf } from '../../database/standby/fence.js'
 import type { ApplicationFence } from '../../database/standby/fence.js'
 import type { PartitionStatus } from '../../replica/status/partition-status.js'
 import type { ApplicationFacts } from '../../telemetry/facts.js'
@@ -14,6 +15,8 @@ import type { PeerNetwork } from '../members/peer-network.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
 import { Announcements, generationIn } from './announcements.js'
 import { handOver } from './handover.js'
+import { Migrator } from './migrator.js'
+import type { MigratedMount, MigratorSettings } from './migrator.js'
 import type { StandbyMount, StandbyPorts } from './ports.js'
 import { Standby } from './standby.js'
 import type { StandbySettings } from './standby.js'
@@ -48,7 +51,10 @@ export function applicationsOf(node: object): Applications {
 
 export class Applications {
   readonly #ports: ApplicationPorts & StandbyPorts
+  readonly #migrations: ReturnType<SettingPorts['channel']>
   #own: Standby | null = null
+  /** The node whose migrator has last written beside this node's application. */
+  #migratedBy: string | null = null
 
   constructor(ports: ApplicationPorts) {
     const peers = (): string[] => ports.members.peers.map(({ node }) => node)
@@ -60,6 +66,12 @@ export class Applications {
         this.#call(node, { call: 'standby-readiness' }, readinessTimeoutMs + callTimeoutMs),
       silenceAtLeader: (partition, fence) => this.#silenceAtLeader(partition, fence),
     }
+    this.#migrations = ports.channel('_migrator', {
+      receive: (from) => {
+        if (this.#own?.isActive === true) this.#migratedBy = from
+      },
+      disconnected: () => undefined,
+    })
   }
 
   /** Whether this node's application is the active one. */
@@ -82,6 +94,25 @@ export class Applications {
   /** Makes this node's application a standby. No connection may have used its mounts yet. */
   standBy(mounts: readonly StandbyMount[], settings: StandbySettings): Standby {
     return (this.#own = new Standby(mounts, settings, this.#ports))
+  }
+
+  /** Makes this node's migrator take over before its first write. No connection may have used its mounts yet. */
+  migrate(mounts: readonly MigratedMount[], settings: MigratorSettings): Migrator {
+    return new Migrator(mounts, settings, this.#ports)
+  }
+
+  /** Call it when a migrator has written without taking over. It tells the active application's node, which then has a note in `why`.
+   *  @returns that node; null if there is none. */
+  reportMigration({ database }: MigratedMount): string | null {
+    try {
+      const fence = fenceOf(database.machine)
+      if (fence === null || !this.#ports.announcements.mayRunElsewhere(fence)) return null
+      if (this.#ports.mayUse('release-0-8')) this.#migrations.send(fence.node, Buffer.from('{}'))
+      return fence.node
+    } catch {
+      // The replica has just stopped. The write has succeeded all the same.
+      return null
+    }
   }
 
   handOver(to: string, timeoutMs: number): Promise<ApplicationStatus> {
@@ -131,6 +162,7 @@ export class Applications {
         isRunning,
         isActiveHere: partition === own && this.isActive,
         blockedMs: partition === own ? (this.#own?.blockedMs ?? 0) : 0,
+        migratedBy: partition === own && this.isActive ? this.#migratedBy : null,
         lacksStandby: this.#ports.hasPeers() && nodesAs('standby').length === 0,
         crashCount: hasSettled ? 0 : (status?.crashCount ?? 0),
         overdue:

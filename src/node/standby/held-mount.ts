@@ -1,13 +1,28 @@
 import { setTimeout as pause } from 'node:timers/promises'
 
+import { areDifferentHistories } from '../../base/history.js'
 import { Deadline } from '../../database/mount/deadline.js'
-import type { Claim } from '../../database/standby/claim.js'
+import { Claim } from '../../database/standby/claim.js'
+import type { ClaimParts } from '../../database/standby/claim.js'
 import { fenceOf } from '../../database/standby/fence.js'
 import type { ApplicationFence } from '../../database/standby/fence.js'
 import { LeadershipRequests } from './leadership.js'
 import type { StandbyMount, StandbyPorts } from './ports.js'
 
 const confirmationGapMsMin = 25
+
+/** @param history of the replica, from before the fence was stored. */
+export function claimOn(
+  ports: StandbyPorts,
+  history: Parameters<typeof areDifferentHistories>[0] | null,
+  parts: Omit<ClaimParts, 'hasOtherHistory'>,
+): Claim {
+  const hasOtherHistory = (): boolean => {
+    const current = ports.replica(parts.partition)?.history() ?? null
+    return history !== null && current !== null && areDifferentHistories(history, current)
+  }
+  return new Claim({ ...parts, hasOtherHistory })
+}
 
 /** One mount of the active application. It confirms the replica in the background, so that reads need not wait. */
 export class HeldMount {

@@ -13,6 +13,7 @@ export interface StandbyPorts {
   readonly onProblem: (error: ClustorError) => void
   /** @throws ERR_GATE_CLOSED */
   assertGateOpen(): void
+  mayUse(gate: 'standby' | 'release-0-8'): boolean
   hasPeers(): boolean
   replica(partition: string): Replica | undefined
   /** For the fence itself, so without a claim. */

@@ -8,14 +8,12 @@ import { setTimeout as pause } from 'node:timers/promises'
 
 import type { ApplicationEnding } from '../../apply/state-machine.js'
 import { ClustorError, messageOf } from '../../base/errors.js'
-import { areDifferentHistories } from '../../base/history.js'
 import { changeFence } from '../../database/mount/change-fence.js'
 import { Deadline } from '../../database/mount/deadline.js'
-import { Claim } from '../../database/standby/claim.js'
-import type { Loss } from '../../database/standby/claim.js'
+import type { Claim, Loss } from '../../database/standby/claim.js'
 import type { ApplicationFence } from '../../database/standby/fence.js'
 import { announcementCount, generationIn } from './announcements.js'
-import { HeldMount } from './held-mount.js'
+import { claimOn, HeldMount } from './held-mount.js'
 import type { Identity, StandbyMount, StandbyPorts } from './ports.js'
 import { endedFence, fenceAfter } from './succession.js'
 import { isSameFence, Vacancy } from './vacancy.js'
@@ -185,21 +183,16 @@ export class Standby {
     const { node, closing } = this.#ports
     const { partition, staleMs, timeoutMs } = mount
     const { database, fence: expected } = vacancy
-    const historyNow = () => this.#ports.replica(partition)?.history() ?? null
-    const history = historyNow()
+    const history = this.#ports.replica(partition)?.history() ?? null
     const own = { ...this.#identity, node, staleMs, sinceMs: Date.now() }
     const fence = await changeFence(database, new Deadline(timeoutMs, closing), (current) =>
       isSameFence(current, expected) ? fenceAfter(current, own) : null,
     )
     if (fence === null) return null
-    const claim = new Claim({
+    const claim = claimOn(this.#ports, history, {
       partition,
       id: fence.id,
       delayMs: expected?.staleMs ?? 0,
-      hasOtherHistory: () => {
-        const current = historyNow()
-        return history !== null && current !== null && areDifferentHistories(history, current)
-      },
       onLoss: (loss, error) => this.#lose(loss, error),
     })
     return { mount, fence, claim }
