@@ -26,9 +26,14 @@ export async function printStartSteps(
   )
   if (await hasHostedDatabase(dataDir)) {
     output.line(
-      'to start an application with clustor/register instead, remove members and join from its clustor.toml, and set these at the top:',
+      'to start an application with clustor/register instead, remove members and join from its clustor.toml (or name only this node in CLUSTOR_MEMBERS), and set these at the top:',
     )
     for (const line of settingsOf(node)) output.line(`  ${line}`)
+  }
+  if (cluster !== oldCluster) {
+    output.line(
+      `certificates name their cluster, so those of ${oldCluster} do not fit. If it had any, reissue each node's and client's with the same CA: \`clustor security issue --ca CA_DIR --cluster ${cluster} --as node/n1 --out IDENTITY_DIR\``,
+    )
   }
   output.note(
     'if your own program defines the commands or machines, start that instead, with the same cluster, node id and data directory',

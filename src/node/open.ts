@@ -32,6 +32,7 @@ import type { NodeStatus } from '../replica/status/node-status.js'
 import type { ClientAccess } from '../replica/loop/leader-replacement.js'
 import type { PartitionStatus } from '../replica/status/partition-status.js'
 import { Administration } from './observe/administration.js'
+import { watchCertificate } from './observe/certificate-watch.js'
 import { CatchUp } from './observe/catch-up.js'
 import { sleepingVoters } from './observe/sleeping-voters.js'
 import { standingOf } from './observe/standing.js'
@@ -241,6 +242,8 @@ export class NodeParts {
       status: (): NodeStatus => this.status(),
     }
     const service = nodeService(node, config, this)
+    if (credentials !== undefined)
+      watchCertificate(credentials, config.nodeId, members, this.base.tasks, onProblem)
     this.#clients = await ClientListeners.open(this.base, service, credentials, onProblem)
     members.noteListening({ listen: this.transport.address, clientListen: this.#clientAddress })
     await administration.open(admin, registry, credentials)

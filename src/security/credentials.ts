@@ -10,9 +10,11 @@ import type { TlsSettings } from '../config/tls-settings.js'
 import type { Admitted, AdmissionRules, LegacyRules } from './admission.js'
 import { admitCertificate, admitSocket, callerOf } from './admission.js'
 import { certificateName, identityOf, namesOf, plainSerial } from './certificate.js'
+import { findMisfit } from './certificate-misfit.js'
+import type { CertificateMisfit } from './certificate-misfit.js'
 import type { CallerRole, Identity } from './identity.js'
 import { completeRenewal } from './next-key.js'
-import { certificatesIn, chainExpiryMs, withTrustAnchors } from './trust-anchors.js'
+import { certificatesIn, chainExpiryMs, isChainTrusted, withTrustAnchors } from './trust-anchors.js'
 
 /** The files in a directory that `clustor security issue` made. */
 export const filesIn = (directory: string): TlsSettings => ({
@@ -42,6 +44,7 @@ interface Material {
   readonly revoked: ReadonlySet<string>
   readonly certificate: X509Certificate
   readonly expiresAtMs: number
+  readonly isTrusted: boolean
 }
 
 /** A connection that lasts no longer than the certificate of the other side counts. */
@@ -281,6 +284,14 @@ export class Credentials {
     return callerOf(this.certificate, this.#rules())?.name
   }
 
+  /** @internal Why this certificate would be rejected as that of `node`; null if it fits. */
+  misfit(node: string, { isAlone } = { isAlone: false }): CertificateMisfit | null {
+    const { certificate, expiresAtMs, isTrusted } = this.#material
+    const isRevoked = this.#isRevoked(plainSerial(certificate.serialNumber))
+    const own = { certificate, expiresAtMs, isTrusted, isRevoked, nodeNames: this.#nodes }
+    return findMisfit(own, { cluster: this.cluster, node, isAlone }, Date.now())
+  }
+
   /** Adds an owner. The files are watched until every owner has called `close`. */
   retain(): this {
     this.#owners += 1
@@ -422,6 +433,7 @@ function readMaterial(files: CredentialFiles): Material {
       secureContext,
       certificate: new X509Certificate(material.cert),
       expiresAtMs: chainExpiryMs(cert, ca),
+      isTrusted: ca === undefined || isChainTrusted(cert, ca),
       revoked: new Set(revoked.split(/\s+/).filter(Boolean).map(plainSerial)),
     }
   } catch (cause) {

@@ -27,10 +27,27 @@ export function chainExpiryMs(pem: Buffer | string, trusted: Buffer | string = '
   return expiryOf(leaf, [...intermediates, ...certificatesIn(trusted)])
 }
 
+/** Whether signatures lead from the first certificate of `pem` to one of `trusted`. Periods of validity are ignored. */
+export function isChainTrusted(pem: Buffer, trusted: Buffer): boolean {
+  const [leaf = new X509Certificate(pem), ...intermediates] = certificatesIn(pem)
+  const anchors = certificatesIn(trusted)
+  const leadsToAnchor = (certificate: X509Certificate, others: X509Certificate[]): boolean => {
+    const hasSigned = (issuer: X509Certificate): boolean =>
+      certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey)
+    if (anchors.some((each) => each.raw.equals(certificate.raw) || hasSigned(each))) return true
+    return others.filter(hasSigned).some((issuer) => {
+      const remaining = others.filter((each) => each !== issuer)
+      return leadsToAnchor(issuer, remaining)
+    })
+  }
+  // A file of TRUSTED CERTIFICATE blocks is OpenSSL's to judge.
+  return anchors.length === 0 || leadsToAnchor(leaf, intermediates)
+}
+
 const isRoot = ({ subject, issuer }: X509Certificate): boolean => subject === issuer
 
 /** Makes every CA of a file a trust anchor, also an intermediate whose root is missing. OpenSSL ends a chain only at a self-signed
- *  certificate or at one with trust settings, and a Node.js 20 server ignores `allowPartialTrustChain`. */
+ *  certificate or at one with trust settings. */
 export function withTrustAnchors(pem: Buffer): Buffer {
   const all = certificatesIn(pem)
   const intermediates = all.filter(

@@ -53,7 +53,7 @@ export const callReasons = {
         ? 'degraded'
         : 'note',
     meaning:
-      "An interactive transaction has been a database's only writer for 1 s, or one reached a time limit within the last minute. It is a note unless it is still open after 2 s, or follows another that reached a limit.",
+      'An interactive transaction has held the write lock for 1 s, or reached a time limit within the last minute. It is a note until it has lasted 2 s, or a second one follows.',
     check: null,
     errors: [],
     find: ({ holders = [] }) => holders.map(withSubject),
@@ -63,7 +63,7 @@ export const callReasons = {
   'call-failing': row<CallFacts>({
     rank: ({ fault }) => ((fault?.streak ?? 0) >= streakMin ? 'degraded' : 'note'),
     meaning:
-      'A command, query, timer, or statement of a library or a mount had a SQL error other than a constraint violation within the last minute, or was interrupted. It is a note unless three calls in a row failed, and always for a mount, whose application may expect the error and whose statement must have failed three times.',
+      "A call was interrupted within the last minute, or had a SQL error other than a constraint violation. It is a note unless three in a row failed. A mount's statement becomes a note after three failures, never a problem.",
     check: null,
     errors: [],
     find: ({ calls = [] }) => calls.filter(isFailing).map(withSubject),

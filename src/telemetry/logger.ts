@@ -65,8 +65,11 @@ export function problemTeller(
 /** A problem that repeats is printed once. */
 function seriousProblemPrinter(): (error: ClustorError) => void {
   let last = ''
-  return ({ code, effect, message }) => {
-    const isSerious = effect === 'fault' || effect === 'defect' || lastingCodes.includes(code)
+  return ({ code, effect, message, fields }) => {
+    // Any caller can present a bad certificate, but the node's own stays bad until somebody replaces it.
+    const isLasting =
+      lastingCodes.includes(code) || (code === 'ERR_CERTIFICATE' && 'certFile' in fields)
+    const isSerious = effect === 'fault' || effect === 'defect' || isLasting
     if (!isSerious || message === last) return
     last = message
     console.error(`clustor: ${code}: ${printable(message)}`)

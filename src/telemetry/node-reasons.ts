@@ -26,7 +26,7 @@ export const nodeReasons = {
   'packets-lost': row<LossyLinkFacts>({
     rank: 'fault',
     meaning:
-      'The connection from another node has stalled for 200 ms or fallen silent three times within 30 s, most recently within 10 s; or three large probes of it in a row have timed out, while it answered small ones. If all such links have one node in common, its network is named.',
+      'The link from another node stalled for 200 ms three times within 30 s, or lost three large probes in a row but no small ones. A node that all such links share is named as the cause.',
     check: null,
     errors: [],
     find: ({ lossyLinks = [] }) =>

@@ -248,6 +248,10 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
     (onSameNode(cause, other) && isOneOf(other, unopened)) ||
     (other.subject === cause.subject &&
       isOneOf(other, leaderless, 'replica-behind', 'catching-up')),
+  'certificate-misfit': (cause, other) =>
+    repeats(cause, other) ||
+    cutOff(cause, other) ||
+    (onSameNode(cause, other) && other.code === 'client-address-unreachable'),
   'certificate-ends': (cause, other) =>
     cause.rank === 'fault' &&
     (repeats(cause, other) || cutOff(cause, other) || other.evidence?.['check'] === 'expired'),

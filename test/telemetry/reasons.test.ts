@@ -327,6 +327,18 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     'n1 cannot empty the trash (4 attempts): EACCES.',
   ],
   ...eventCases,
+  'certificate-misfit': [
+    {
+      certificate: {
+        isAuthority: false,
+        certFile: '/identity/cert.pem',
+        hosts: [],
+        directory: '/identity',
+        misfit: { check: 'revoked', text: 'was revoked', cluster: 'shop' },
+      },
+    },
+    'The certificate of n1 was revoked, so its connections are rejected.',
+  ],
   'certificate-ends': [{ certificateMs: 50 * hourMs }, 'The certificate of n1 expires in 2 days.'],
   'no-certificates': [
     { isInsecure: true },

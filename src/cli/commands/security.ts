@@ -17,12 +17,12 @@ import {
   revokeCertificate,
   rotateAuthority,
 } from '../../security.js'
-import { hostsIn } from '../../security/certificate.js'
-import { formatIdentity } from '../../security/identity.js'
+import { readName } from '../../config/settings.js'
 import type { CommandContext } from '../context.js'
 import { exitCodes } from '../exit-codes.js'
 import type { ClientFlags } from '../flags.js'
 import { addClientFlags, readPositive } from '../flags.js'
+import { renewedCertificate } from '../renewed-certificate.js'
 import { formatTable } from '../tables.js'
 import { administer } from './nodes.js'
 
@@ -81,6 +81,7 @@ function addAuthority(security: Command, context: CommandContext): void {
 
 interface IssueFlags extends JsonFlag {
   readonly ca: string
+  readonly cluster?: string
   readonly breakGlass?: BreakGlassScope
   readonly ticket?: string
   readonly as?: Pick<Identity, 'kind' | 'name'>
@@ -96,6 +97,11 @@ function addIssue(security: Command, context: CommandContext): void {
     .description('issue a certificate, with its key, into a directory')
     .requiredOption('--ca <directory>', 'directory of the CA')
     .option('--as <kind/name>', `the identity, such as node/n1; kinds: ${kinds}`, readOwner)
+    .option(
+      '--cluster <name>',
+      "another cluster than the CA's, such as a restored one; a renewal keeps it",
+      (text) => readName('--cluster', text, 'the command line'),
+    )
     .option(
       '--break-glass <scope>',
       `emergency access for five minutes and one call per node; needs --ticket. Scopes: ${scopes}`,
@@ -117,25 +123,21 @@ function addIssue(security: Command, context: CommandContext): void {
     })
 }
 
-async function issue(flags: IssueFlags, cluster: string): Promise<IssuedCertificate> {
+async function issue(flags: IssueFlags, ownCluster: string): Promise<IssuedCertificate> {
   const { ca, out, as, breakGlass: scope, ticket } = flags
   if (as === undefined) throw lacks('--as', 'whom it is for, such as node/n1')
   if (scope === undefined) {
-    const identity = { ...as, cluster, tenant: flags.tenant ?? null }
-    const hosts = flags.host ?? (await hostsToKeep(out, identity))
+    const owner = { ...as, tenant: flags.tenant ?? null }
+    const old = await renewedCertificate(out, owner, ownCluster)
+    const identity = { ...owner, cluster: flags.cluster ?? old?.cluster ?? ownCluster }
+    const hosts = flags.host ?? old?.hosts ?? ['localhost', '127.0.0.1']
     return issueCertificate(ca, out, { identity, hosts, validMs: flags.days * dayMs })
   }
   if (ticket === undefined || !URL.canParse(ticket)) {
     throw lacks('--ticket', 'the URL of the ticket that justifies it')
   }
+  const cluster = flags.cluster ?? ownCluster
   return issueBreakGlass(ca, out, { cluster, scope, actor: as.name, ticket })
-}
-
-/** A renewal keeps the hosts of the certificate that it replaces: HTTPS clients check them. */
-async function hostsToKeep(directory: string, identity: Identity): Promise<readonly string[]> {
-  const old = await readCertificate(path.join(directory, 'cert.pem'), Date.now()).catch(() => null)
-  const isRenewal = old?.names.includes(`URI:${formatIdentity(identity)}`) === true
-  return isRenewal ? hostsIn(old.names) : ['localhost', '127.0.0.1']
 }
 
 const lacks = (flag: string, what: string): ClustorError =>

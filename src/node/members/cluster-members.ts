@@ -151,6 +151,11 @@ export class ClusterMembers {
     return this.#all().map(({ replica }) => replica)
   }
 
+  /** Whether its cluster, or the one that it is founding, has no other node. */
+  get isAlone(): boolean {
+    return this.belonging === null ? this.#start === 'found-alone' : this.peers.length === 0
+  }
+
   get isFounder(): boolean {
     return this.#record.belonging?.founders.includes(this.self) ?? false
   }

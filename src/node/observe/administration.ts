@@ -72,7 +72,7 @@ export interface NodeView
   /** The data directory, and those on other volumes. */
   readonly directories: readonly string[]
   readonly disk: DiskSpace
-  readonly members: Pick<ClusterMembers, 'peers' | 'knownGates' | 'addressOf'>
+  readonly members: Pick<ClusterMembers, 'peers' | 'knownGates' | 'addressOf' | 'isAlone'>
   /** Whether it listens beyond this machine without certificates. */
   readonly isInsecure: boolean
   readonly options: Options
@@ -371,7 +371,9 @@ export class Administration {
       disk: this.#disk.space,
       ...this.#self.facts(status.partitions, this.#disk.space),
       certificateMs: this.#certificateMs(),
-      ...(this.#credentials && { certificate: certificateFactsOf(this.#credentials, node) }),
+      ...(this.#credentials && {
+        certificate: certificateFactsOf(this.#credentials, node, this.#view.members),
+      }),
     }
   }
 
