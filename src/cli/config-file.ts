@@ -53,13 +53,15 @@ export function readApplicationFile(environment: NodeJS.ProcessEnv): Application
 }
 
 /** Whether the file mounts a partition. @throws ERR_INVALID_ARGUMENT */
-export function isMounted(partition: string, environment: NodeJS.ProcessEnv): boolean {
+export const isMounted = (partition: string, environment: NodeJS.ProcessEnv): boolean =>
+  mountedPartitions(environment).includes(partition)
+
+/** In the order of the file. @throws ERR_INVALID_ARGUMENT */
+export function mountedPartitions(environment: NodeJS.ProcessEnv): string[] {
   const file = configFileOf(environment)
   const text = textOf(file)
-  return (
-    namesMounts(text) &&
-    (fileLayer(text, file).mounts ?? []).some((mount) => mount.partition === partition)
-  )
+  const { mounts = [] } = namesMounts(text) ? fileLayer(text, file) : {}
+  return mounts.map(({ partition }) => partition)
 }
 
 /** It does not parse the text, so that an unrelated file with errors stops no command. */

@@ -4,6 +4,11 @@ import { addExamples as addToHelp } from '../toolkit/run-program.js'
 /** What people type, by command; `--help` shows it. test/process/help.test.ts runs each line. */
 export const examples: Readonly<Record<string, readonly string[]>> = {
   dev: ['clustor dev', 'clustor dev --once', 'clustor dev --nodes 5 --data data'],
+  init: [
+    'clustor init shop --hosts 10.0.0.1,10.0.0.2,10.0.0.3 --out plain',
+    'clustor init shop --hosts 10.0.0.1,10.0.0.2,10.0.0.3 --out embedded --main server.js --keys',
+    'clustor init shop --hosts 10.0.0.1,10.0.0.2,10.0.0.3 --out mounted --main app.js --mount app.db --standby',
+  ],
   start: [
     'clustor start --config n1.toml',
     'clustor start --config n1.toml --validate',

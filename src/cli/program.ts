@@ -7,6 +7,7 @@ import { addDiagnostics } from './commands/diagnostics.js'
 import { addDev } from './commands/dev.js'
 import { addGet } from './commands/get.js'
 import { addHandover } from './commands/handover.js'
+import { addInit } from './commands/init.js'
 import { addKeys } from './commands/keys.js'
 import { addLease, addTtl } from './commands/lease.js'
 import { addLoad } from './commands/load.js'
@@ -83,7 +84,7 @@ const withArguments = (command: Command): string =>
 
 /** Every command, under its heading in `clustor --help`. */
 const groups = {
-  'Run nodes:': [addDev, addStart],
+  'Run nodes:': [addDev, addInit, addStart],
   'Read and write:': [
     addPut,
     addGet,

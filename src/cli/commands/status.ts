@@ -5,6 +5,7 @@ import type { PartitionStatus } from '../../index.js'
 import { describeApplication } from '../../telemetry/application-reasons.js'
 import type { NodeView, UnreachedNode } from '../cluster-view.js'
 import { leaderOf, viewAwake } from '../cluster-view.js'
+import { mountedPartitions } from '../config-file.js'
 import type { CommandContext } from '../context.js'
 import { exitCodes } from '../exit-codes.js'
 import type { ClientFlags } from '../flags.js'
@@ -29,7 +30,19 @@ export function addStatus(program: Command, context: CommandContext): void {
     .option('--watch [interval]', 'refresh at this interval, by default every second', readDuration)
   addClientFlags(command, context).action(async (flags: StatusFlags) => {
     await status(flags, context)
+    if (flags.watch === undefined) pointToMounts(command, context)
   })
+}
+
+/** An application leaves the partition `default` unused, but scripts rely on the table and the exit code being those of `default`. */
+function pointToMounts(command: Command, { environment, output }: CommandContext): void {
+  const isExplicit =
+    ['partition', 'dataDir', 'json'].some((name) => command.getOptionValueSource(name) === 'cli') ||
+    environment['CLUSTOR_PARTITION'] !== undefined
+  const isLocalNode = command.getOptionValueSource('endpoints') === 'config'
+  if (isExplicit || !isLocalNode) return
+  for (const name of mountedPartitions(environment))
+    output.note(`mounted database: ${name}; \`clustor status --partition ${name}\` shows it`)
 }
 
 async function status(flags: StatusFlags, context: CommandContext): Promise<void> {

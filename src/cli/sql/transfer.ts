@@ -60,6 +60,7 @@ export async function importFile(
     const total = copiesShadowTables ? source.storedRowCount : source.rowCount
     let sequence = 0
     let done = 0
+    let schemaDone = 0
     for (const { steps, rowCount } of batchesOf(
       source.statements(copiesShadowTables),
       rowBytesMax,
@@ -73,7 +74,15 @@ export async function importFile(
         },
       )
       done += rowCount
-      onProgress({ step: 'importing rows', unit: 'entries', done, total })
+      // Each statement of the schema is a write of its own, so they can take longer than the rows.
+      if (rowCount === 0)
+        onProgress({
+          step: 'importing the schema',
+          unit: 'entries',
+          done: ++schemaDone,
+          total: null,
+        })
+      else onProgress({ step: 'importing rows', unit: 'entries', done, total })
     }
   } catch (error) {
     // If this fails too, the next import starts over.
