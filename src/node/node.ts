@@ -33,6 +33,7 @@ import type { ControlFeeds } from './control/control-feeds.js'
 import { clearLastError, recordFailedOpen, recordingFailure } from './last-error.js'
 import type { NodeOptions, ThreadNodeOptions } from './node-options.js'
 import { ThreadNode } from './thread/thread-node.js'
+import { drainUploads } from './drain-uploads.js'
 import { handOver } from './partitions/hand-over.js'
 import type { Mount } from './databases/mounts.js'
 import type { ReplicateOptions } from './machines/typed-partitions.js'
@@ -285,13 +286,13 @@ export class Node {
     this.#parts.administration.stopping()
     if (drainDelayMs > 0) await delay(drainDelayMs)
     const endMs = performance.now() + shutdownTimeoutMs
-    const replicas = this.#parts.host.all()
+    const { base, host, cluster } = this.#parts
     const deadline = new UploadDeadline(shutdownTimeoutMs)
-    const uploads = replicas.map((replica) => replica.drainBackup(deadline))
+    const uploads = drainUploads({ ...base, host, reconciler: cluster.reconciler }, deadline)
     const owed = this.#parts.sleep?.owed.drain(deadline)
-    await handOver(replicas, shutdownTimeoutMs)
+    await handOver(host.all(), shutdownTimeoutMs)
     await this.#parts.typed.transactions.finish(endMs - performance.now())
-    await Promise.all([...uploads, owed])
+    await Promise.all([uploads, owed])
     deadline.suspend()
   }
 

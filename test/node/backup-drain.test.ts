@@ -1,10 +1,12 @@
 /** What reaches the backup when a leader stops or begins. */
 import { test } from '../sim/world/virtual-test.js'
+import { readdirSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
-import { listBackup, restoreBackup } from '../../src/index.js'
+import { KeyValueMachine, listBackup, restoreBackup } from '../../src/index.js'
 import { until } from '../../src/testing.js'
+import { Crowd } from '../cluster/crowd.js'
 import { putCommand } from '../cluster/loopback-cluster.js'
 import { OperatedCluster } from '../cluster/operated-cluster.js'
 import { currentWorld } from '../sim/world/runtime/world.js'
@@ -12,6 +14,7 @@ import { untilAccepted } from '../support/until-accepted.js'
 
 const backupTo = '/backup'
 const partition = 'default'
+const machines = { store: () => new KeyValueMachine() }
 
 const lastIndex = async (): Promise<number> => (await listBackup(backupTo))[0]?.lastIndex ?? 0
 
@@ -61,6 +64,23 @@ test('a close without a drain uploads nothing', async (t) => {
   t.is(await lastIndex(), index - 1)
 })
 
+test('a single node that drains while it opens a partition uploads that one too', async (t) => {
+  const { cluster, index, stop } = await withWrite(t)
+  await cluster.stop('n1')
+  currentWorld()!.main.machine.extraCallMs = (_, file) => (file.includes('/default') ? 10 : 0)
+  await cluster.open('n1')
+  t.false(
+    cluster
+      .node('n1')
+      .status()
+      .partitions.some((each) => each.partition === partition),
+  )
+
+  await stop()
+
+  t.true((await lastIndex()) >= index)
+})
+
 test('a single node that drains before its election uploads what its last run left out', async (t) => {
   const { cluster, index, stop } = await withWrite(t)
   await cluster.stop('n1')
@@ -85,6 +105,66 @@ test('nodes that drain together leave no write out', async (t) => {
   )
 
   t.true((await lastIndex()) >= index)
+})
+
+test('a leader that stops after it has lost its majority leaves no write out', async (t) => {
+  const { cluster, node, index, stop } = await withWrite(t, ['n1', 'n2', 'n3'])
+  await Promise.all(['n2', 'n3'].map((name) => cluster.stop(name)))
+  await pause(10_000)
+  t.not(node.partition(partition)!.status().role, 'leader')
+
+  await stop()
+
+  t.deepEqual([await lastIndex(), leftOut(cluster)], [index, ''])
+})
+
+test('a node that has begun to lead during its drain, and then lost its majority, leaves no write out', async (t) => {
+  const { cluster } = await withWrite(t, ['n1', 'n2', 'n3'])
+  const replicaOn = (name: string) => cluster.node(name).partition(partition)!
+  await Promise.all(cluster.running.map((name) => cluster.node(name).drain()))
+  await pause(1_000)
+  const successor = replicaOn('n1').status().leader!
+  t.not(successor, 'n1')
+  const { index } = await replicaOn(successor).propose(putCommand('key', 'later'))
+  for (const name of cluster.running.filter((name) => name !== successor)) await cluster.stop(name)
+  await pause(10_000)
+  t.not(replicaOn(successor).status().role, 'leader')
+
+  await cluster.stop(successor)
+
+  t.deepEqual([await lastIndex(), leftOut(cluster)], [index, ''])
+})
+
+test('a node that has no cluster yet drains at once', async (t) => {
+  const { cluster } = await withWrite(t)
+  const node = await cluster.open('n2', { join: 'invitation' })
+  const startMs = performance.now()
+
+  await node.drain()
+
+  t.true(performance.now() - startMs < 500)
+})
+
+test('a former leader that was cut off does not take the uploads of its successor for a fork', async (t) => {
+  const world = currentWorld()!
+  const shared = '/shared/backup'
+  const crowd = await Crowd.start(t, { machines, backupTo: shared, backupLagMs: 3_600_000 })
+  const put = (name: string) => crowd.on(name, (node) => node.keyValue(partition).put('key', name))
+  await crowd.lead(partition, 'n1')
+  await pause(1_000)
+  await put('n1')
+  for (const other of [world.machine('n2'), world.machine('n3')]) {
+    world.network.cut(world.machine('n1'), other)
+    world.network.cut(other, world.machine('n1'))
+  }
+  await pause(10_000)
+  await put('n2')
+
+  await crowd.on('n1', (node) => node.drain())
+  await crowd.stop('n1')
+
+  t.notRegex(crowd.problems.join(), /backup/)
+  t.false(readdirSync(shared, { recursive: true }).some((name) => name.includes('forks')))
 })
 
 test('a backup that does not answer delays a stop by less than two seconds, and the missing entries are named', async (t) => {

@@ -91,6 +91,9 @@ export class BackupShipper {
   #nextMs = 0
   /** The term of the last applied entry when the last round began. */
   #roundTerm = 0
+  /** Whether this replica has led, and has heard of no other leader since; and how far it had uploaded then. */
+  #hasLedLast = false
+  #formerIndex: LogIndex | null = null
   /** Null until the node drains. */
   #lastUploads: LastUploads | null = null
   #fork: Fork | null = null
@@ -145,6 +148,10 @@ export class BackupShipper {
     this.#applied.observe(this.#parts, performance.now())
     this.#clock.read()
     this.#base.tick()
+    if (this.#parts.hasLeader()) {
+      this.#hasLedLast = this.#parts.isLeader()
+      this.#formerIndex = this.#hasLedLast ? this.#shippedIndex : null
+    }
     if (this.#shipping !== null) return
     if (!this.#parts.isLeader()) {
       // Another leader ships meanwhile: what is there is looked up again.
@@ -198,14 +205,15 @@ export class BackupShipper {
     })
   }
 
-  /** On a leader, uploads the log now, and again in `close`. Never rejects. */
+  /** On a leader, also one that has lost its majority, uploads the log now, and again in `close`. Never rejects. */
   async drain(deadline: UploadDeadline): Promise<void> {
     const { backup } = this.#parts
     if (!backup.isEnabled) return
     const ports = {
       ...this.#parts,
       partition: backup.owner.partition,
-      shippedIndex: () => this.#shippedIndex,
+      isLastLeader: () => this.#parts.isLeader() || (this.#hasLedLast && !this.#parts.hasLeader()),
+      shippedIndex: () => this.#shippedIndex ?? (this.#parts.isLeader() ? null : this.#formerIndex),
       upload: () => this.#runNext(() => this.#round()),
       probe: () => backup.probe(),
     }
@@ -235,7 +243,7 @@ export class BackupShipper {
 
   /** A leader that drains finishes its upload after it has handed over, because its successor may be stopping too. */
   #assertMayUpload(): void {
-    if (this.#lastUploads?.wasLeader !== true) assertLeader(this.#parts)
+    if (this.#lastUploads?.hasLed !== true) assertLeader(this.#parts)
   }
 
   /** @returns false if a transfer to a peer has delayed or replaced the copy, which is no fault of the backup. */
@@ -310,6 +318,10 @@ export class BackupShipper {
     const wasReplaced = (isDue || hasNews) && (await backup.hasLostClaim())
     await backup.claim()
     if (shipped === null || isDue || wasReplaced) shipped = await this.#audit()
+    if (this.#isOvertaken(shipped)) {
+      this.#shippedIndex = shipped
+      return
+    }
     // The previous leader may have uploaded a moment ago, by a clock that is slightly ahead.
     if (isEarly && this.#clock.isBehind()) return
     // Entries after a gap cannot be restored until a snapshot covers it, so only then does the log wait for one.
@@ -324,6 +336,7 @@ export class BackupShipper {
     const listing = await this.#base.list(() => this.#parts.backup.catalogue())
     const { pieces, brokenSnapshots, wholeMs, keys } = listing
     const last = asIndex(lastIndexOf(pieces))
+    if (this.#isOvertaken(last)) return last
     await this.#checkForks(listing)
     if (listing.machine === null) await this.#parts.backup.recordMachine()
     this.#wholeAt = wholeMs === null ? (this.#wholeAt ?? this.#parts.lastIndex()) : null
@@ -343,6 +356,11 @@ export class BackupShipper {
     await this.#repair(gaps, listing)
     this.#roundsUntilAudit = Math.max(audit.roundsMin, keys.length / audit.objectsPerRound)
     return last
+  }
+
+  /** Whether a successor has uploaded more than this former leader has applied. Its log then says nothing about the backup's end. */
+  #isOvertaken(shipped: LogIndex): boolean {
+    return !this.#parts.isLeader() && shipped > this.#parts.appliedIndex()
   }
 
   #needsRepair(gap: IndexRange, listing: LineListing): boolean {

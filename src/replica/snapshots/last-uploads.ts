@@ -16,6 +16,8 @@ export interface LastUploadPorts extends ReplicaPosition {
   /** Whether this replica is the only voter, and has yet to elect itself and apply its log. */
   isTakingOver(): boolean
   campaign(): void
+  /** Whether this replica leads, or has heard of no leader since it did. */
+  isLastLeader(): boolean
   /** The last entry in the backup; null if the shipper does not know. */
   shippedIndex(): number | null
   /** Uploads the applied entries. */
@@ -28,23 +30,28 @@ const takeOverMsMax = 2_000
 const pollMs = 5
 
 export class LastUploads {
-  /** When the drain began. */
-  readonly wasLeader: boolean
   readonly #ports: LastUploadPorts
   readonly #deadline: UploadDeadline
   /** The shipper forgets its index when the leadership ends. */
   #knownIndex: number | null = null
   #hasFailed = false
+  #hasLed: boolean
 
   constructor(ports: LastUploadPorts, deadline: UploadDeadline) {
     this.#ports = ports
     this.#deadline = deadline
-    this.wasLeader = ports.isLeader()
+    this.#hasLed = ports.isLastLeader()
+  }
+
+  /** Whether it has been the last leader that it knew of, when the drain began or since. */
+  get hasLed(): boolean {
+    this.#hasLed ||= this.#ports.isLastLeader()
+    return this.#hasLed
   }
 
   /** Whether no other replica is known to continue the backup. */
   get #isResponsible(): boolean {
-    return this.#ports.isLeader() || (this.wasLeader && !this.#ports.hasLeader())
+    return this.#ports.isLeader() || (this.hasLed && !this.#ports.hasLeader())
   }
 
   /** If so, a call to the archive may still hang. */
