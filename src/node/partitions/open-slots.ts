@@ -25,19 +25,23 @@ export class OpenSlots {
   /** `demand`: an attempt has begun or has had to wait. */
   readonly events = new EventEmitter<{ demand: [] }>()
   readonly #budget: Pick<DescriptorBudget, 'roomFor'>
-  readonly #hasOpenTenants: () => boolean
   readonly #queues: Readonly<Record<QueueName, Map<unknown, Waiter>>> = {
     peer: new Map(),
     call: new Map(),
     always: new Map(),
   }
+  #expectsRoom = (): boolean => true
   #busyCount = 0
   #closedMs = -Infinity
   #timer: NodeJS.Timeout | undefined
 
-  constructor(budget: Pick<DescriptorBudget, 'roomFor'>, hasOpenTenants = (): boolean => true) {
+  constructor(budget: Pick<DescriptorBudget, 'roomFor'>) {
     this.#budget = budget
-    this.#hasOpenTenants = hasOpenTenants
+  }
+
+  /** An attempt waits for the last descriptors only while `expectsRoom` says that a tenant may close soon. */
+  waitOnlyWhile(expectsRoom: () => boolean): void {
+    this.#expectsRoom = expectsRoom
   }
 
   /** The attempts that are under way, and the tenants that come next. */
@@ -97,7 +101,7 @@ export class OpenSlots {
     const stalledMs = performance.now() - Math.max(sinceMs, this.#closedMs)
     if (stalledMs >= patienceMs || this.#budget.roomFor(purpose) > this.#busyCount) return true
     if (stalledMs < stall.ms) return false
-    const canFreeNothing = this.#busyCount === 0 && !this.#hasOpenTenants()
-    return canFreeNothing || this.#budget.roomFor('peer') > this.#busyCount + stall.peerCount
+    if (this.#budget.roomFor('peer') > this.#busyCount + stall.peerCount) return true
+    return this.#busyCount === 0 && !this.#expectsRoom()
   }
 }

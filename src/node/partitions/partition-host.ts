@@ -30,7 +30,6 @@ import { internalService } from './internal-service.js'
 import { machineResources } from './key-value-host.js'
 import { OpenSlots } from './open-slots.js'
 import { ProgramHandles } from './program-handles.js'
-import { canSleep } from './running-partition.js'
 import type { RunningPartition } from './running-partition.js'
 import { assertFileReadableWith } from './sleeper-keys.js'
 import { Sleepers } from './sleepers.js'
@@ -79,7 +78,7 @@ export class PartitionHost {
       disk,
       keys,
       host: this.#shared,
-      openSlots: new OpenSlots(budget, () => this.running().some(canSleep)),
+      openSlots: new OpenSlots(budget),
       onOldDirectory: (name) => this.#distrustOthers(name),
       onOpened: (partition, replica) => {
         this.sleepers.noteOpened(partition)

@@ -15,7 +15,7 @@ import { canSleep } from '../partitions/running-partition.js'
 import type { Duty } from '../replicas/sleep-note.js'
 import { storeResults } from './closing-steps.js'
 import type { IdlePartitions, IdlePorts } from './idle-partitions.js'
-import { evictionVerdictOf, obstacleInFiles } from './obstacles.js'
+import { evictionVerdictOf, hasLastingCaller, obstacleInFiles } from './obstacles.js'
 import type { Patrol } from './patrol.js'
 import type { SleepChannel, SleepMessage } from './sleep-messages.js'
 
@@ -60,6 +60,8 @@ const storeMsMax = 500
 const toleranceMs = 100
 /** A change of members that has made no progress for this long waits for a node, and is resumed later. */
 const reconfigureMs = 3_000
+/** The call that has opened a tenant ends within this time, even if it has to wait for the other members and an election. */
+const firstCallMsMax = 5_000
 const retryDelays = { msMin: 50, msMax: 2_000 }
 /** The order of the candidates is kept for this long, because sorting thousands for each eviction would cost too much. */
 const orderMs = 50
@@ -82,7 +84,9 @@ export class Eviction {
   }
 
   start(): void {
-    this.#ports.host.supervisor.openSlots.events.on('demand', () => this.#makeRoom())
+    const { openSlots } = this.#ports.host.supervisor
+    openSlots.events.on('demand', () => this.#makeRoom())
+    openSlots.waitOnlyWhile(() => this.#expectsRoom())
     this.#ports.tasks.every('evict unused partitions', pollMs, () => this.#poll())
   }
 
@@ -118,6 +122,17 @@ export class Eviction {
     this.#evictOldest(lack - this.#underWay.size, idleMsMin.work)
     const waitingCount = demand - budget.roomFor('call') - this.#underWay.size
     if (waitingCount > 0) this.#evictOldest(waitingCount, idleMsMin.call)
+  }
+
+  /** Whether a tenant is closing, or is about to be free. One that has been open for longer and is not being evicted is in use. */
+  #expectsRoom(): boolean {
+    const nowMs = performance.now()
+    const isPassing = (running: RunningPartition): boolean => {
+      if (nowMs >= this.#recencyOf(running.replica).reconfiguredMs + firstCallMsMax) return false
+      const status = running.replica.status()
+      return !hasLastingCaller({ ...running, status, horizonMs: Date.now() }, this.#ports)
+    }
+    return this.#underWay.size > 0 || this.#ports.host.running().filter(canSleep).some(isPassing)
   }
 
   #evictOldest(count: number, idleMs: number): void {

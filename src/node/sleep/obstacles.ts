@@ -152,22 +152,30 @@ const ofMoment: readonly Obstacle<Subject>[] = [
   ],
 ]
 
-/** The obstacles of a replica for which `canSleep` holds. It reads no file, because each status asks. */
-function* obstaclesOf(
-  subject: Subject,
-  ports: ObstaclePorts,
-): Generator<readonly [phrase: string, verdict: Verdict], undefined> {
-  function* present<Of>(obstacles: readonly Obstacle<Of>[], of: Of): Generator<[string, Verdict]> {
-    for (const [phrase, verdict, holds] of obstacles) if (holds(of, ports)) yield [phrase, verdict]
-  }
+type Found = Generator<readonly [phrase: string, verdict: Verdict], undefined>
+
+function* present<Of>(obstacles: readonly Obstacle<Of>[], of: Of, ports: ObstaclePorts): Found {
+  for (const [phrase, verdict, holds] of obstacles) if (holds(of, ports)) yield [phrase, verdict]
+}
+
+function* lastingObstaclesOf(subject: Subject, ports: ObstaclePorts): Found {
   const { machine, status } = subject
-  yield* present(ofReplica, subject)
+  yield* present(ofReplica, subject, ports)
   const holder = ports.host.sleepers.pinOf(status.partition)
   if (holder !== undefined) yield [holder, 'needed']
-  if (machine instanceof TypedMachine) yield* present(ofDatabase, { ...subject, machine })
-  else yield* present(ofStore, machine as KeyValueMachine)
-  yield* present(ofMoment, subject)
+  if (machine instanceof TypedMachine) yield* present(ofDatabase, { ...subject, machine }, ports)
+  else yield* present(ofStore, machine as KeyValueMachine, ports)
 }
+
+/** The obstacles of a replica for which `canSleep` holds. It reads no file, because each status asks. */
+function* obstaclesOf(subject: Subject, ports: ObstaclePorts): Found {
+  yield* lastingObstaclesOf(subject, ports)
+  yield* present(ofMoment, subject, ports)
+}
+
+/** Whether a caller holds the partition for longer than one call, as a subscription does. */
+export const hasLastingCaller = (subject: Subject, ports: ObstaclePorts): boolean =>
+  Array.from(lastingObstaclesOf(subject, ports)).some(([, verdict]) => verdict === 'needed')
 
 /** The phrase of the first obstacle; null if there is none. */
 export const obstacleOf = (subject: Subject, ports: ObstaclePorts): string | null =>
