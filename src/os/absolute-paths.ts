@@ -17,7 +17,7 @@ const pathNames = [
   'revokedFile',
 ]
 
-/** These are never pinned, because each partition records its place on them. */
+/** The settings for separate volumes always become absolute paths, because each partition stores those paths on disk. */
 const volumeNames = ['walDir', 'snapshotDir']
 
 /** A path that names the same file as the given one does now, also after a change of the working directory. */

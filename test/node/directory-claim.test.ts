@@ -1,7 +1,6 @@
-import { once } from 'node:events'
-import { mkdirSync, realpathSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
+import { spawnSync } from 'node:child_process'
+import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { createServer } from 'node:net'
 import path from 'node:path'
 import test from 'ava'
 
@@ -16,10 +15,9 @@ test("modules behind a symbolic link resolve as before once a killed node's sock
   symlinkSync('real', inside('link'))
   for (const name of ['before', 'after']) writeFileSync(inside(`real/${name}.cjs`), '')
   load.resolve(inside('link/before.cjs'))
-  const killed = createServer().listen(inside('other.sock'))
-  await once(killed, 'listening')
-  renameSync(inside('other.sock'), localSocketOf(directory))
-  await once(killed.close(), 'close')
+  const listenAndDie = `net.createServer().listen(process.argv[1], () => process.kill(process.pid, 'SIGKILL'))`
+  const killed = spawnSync(process.execPath, ['-e', listenAndDie, localSocketOf(directory)])
+  t.is(killed.signal, 'SIGKILL')
 
   const { listener } = await claimDirectory(directory)
   const resolved = load.resolve(inside('link/after.cjs'))

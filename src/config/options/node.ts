@@ -27,7 +27,7 @@ export const nodeRows = {
     60_000,
     0,
     86_400_000,
-    'With several voters, interrupts the SQL of a timer, a live query or another call whose caller has given no timeout. A sole voter gives a command with an idempotency key this long, even if its caller has stopped waiting. 0 disables this.',
+    'The time limit for the SQL of a timer, a live query or another call without a timeout. On a sole voter, it applies only to commands with an idempotency key. 0 disables it.',
   ),
   migrationTimeoutMs: milliseconds(
     'node',

@@ -188,7 +188,7 @@ export class LockGranter implements Granter {
     if (this.#granted === grant) this.#granted = this.#grantedRequest = null
     grant.end()
     for (const { write } of unlogged) this.noteWrite(write.id, false)
-    // A replica that no longer leads may be staging the chunks of its successor, or using a grant of that one.
+    // Report nothing after losing the leadership: the uncommitted pages may already belong to the new leader's writes.
     if (!grant.isIntact || term !== this.#ports.leadingTerm()) return
     if (unlogged.length > 0) log.report('write-abandoned')
     log.report(remoteHolder === null ? 'lock-passed' : 'remote-lock-ended')

@@ -52,5 +52,8 @@ export async function registerWithOwnDirectory(
   const winner = earlierSpelling()
   if (winner === undefined) return
   await control.decide({ kind: 'delete-partition', name })
+  // This node may have opened it meanwhile, and lists it until it is closed.
+  await control.hearsAll()
+  await control.ready(name).catch(() => undefined)
   throw sharedDirectory(name, winner, node)
 }

@@ -1,9 +1,9 @@
 /** A node's answers to a peer that was rolled back while it was stopped. `fencePeers` is the other side. */
-import { existsSync } from 'node:fs'
 import path from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'
 import { firstTermOf } from '../../base/fencing.js'
+import { isPresent } from '../../os/is-present.js'
 import type { RecoveredEntries } from '../../raft/core-options.js'
 import { entryKinds } from '../../raft/entry-range.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
@@ -65,7 +65,7 @@ async function hasLaterWrites({
   newEpoch,
   abandons,
 }: Question): Promise<boolean> {
-  if (!existsSync(path.join(directory, 'identity.json'))) return false
+  if (!isPresent(path.join(directory, 'identity.json'))) return false
   try {
     const { epoch } = await inspectSurvivor(directory, { keys })
     // A later recovery has superseded the rollback.

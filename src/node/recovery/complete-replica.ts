@@ -1,9 +1,9 @@
 /** A compacted log is a replica only together with a snapshot, and some snapshots only with the machine's own files. */
-import { existsSync } from 'node:fs'
 import { cp, readdir } from 'node:fs/promises'
 import path from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'
+import { isPresent } from '../../os/is-present.js'
 import { readCurrent, writeCurrent } from '../../snapshot/current-file.js'
 import { diskFiles } from '../../snapshot/files.js'
 import { snapshotIndexOf } from '../../snapshot/snapshot-store.js'
@@ -78,7 +78,7 @@ export const copyMachineFiles = (from: string, to: string): Promise<void> =>
   copyDurably(path.join(from, 'machine'), path.join(to, 'machine'))
 
 async function copyDurably(from: string, to: string): Promise<void> {
-  if (!existsSync(from)) return
+  if (!isPresent(from)) return
   await cp(from, to, { recursive: true })
   const names = await readdir(to, { recursive: true })
   for (const name of [...names, '.', '..']) await diskFiles.settle(path.join(to, name))

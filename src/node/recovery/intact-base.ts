@@ -95,7 +95,7 @@ async function assertNoVerdict(
   for (const piece of pieces.filter(({ firstIndex }) => firstIndex <= damaged.index)) {
     const index = verdictIndexesOf(await backup.log(piece)).find(isBetween)
     if (index === undefined) continue
-    const message = `entry ${index} is the verdict of a dispute, so what precedes it may give a state that was outvoted. To accept that, move ${damaged.key} out of the backup`
+    const message = `entry ${index} is the verdict of a dispute between replicas whose databases differed, so an earlier snapshot may restore the version that the majority rejected. To accept that, move ${damaged.key} out of the backup`
     throw new ClustorError('ERR_BACKUP_INCOMPLETE', message)
   }
 }

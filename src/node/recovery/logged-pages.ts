@@ -42,7 +42,9 @@ export async function applyLoggedPages(
       signal.throwIfAborted()
       for await (const [index, part] of partsOf(log, firstIndex, lastIndex)) {
         if (part.switchesTo !== undefined)
-          throw new Error(`the log carries statements from entry ${index} on`)
+          throw new Error(
+            `from entry ${index} on, the log holds SQL statements instead of pages, and a salvage does not run them; take those writes from another replica or a backup`,
+          )
         if (!part.hasPages) continue
         pages.stage(target, part.piece, part.isFirst)
         const reached = { index, base: index, nowMs: part.nowMs }

@@ -1,5 +1,5 @@
 /** Makes a plain SQLite file of a stopped replica's damaged `state.db`, with the writes that only its log has. */
-import { constants, existsSync } from 'node:fs'
+import { constants } from 'node:fs'
 import { copyFile, open } from 'node:fs/promises'
 import path from 'node:path'
 
@@ -9,6 +9,7 @@ import { loadAddon } from '../../native/addon.js'
 import { toClustorError } from '../../native/native-error.js'
 import { pageFormats, scanModes } from '../../native/pages.js'
 import type { NativePageStore } from '../../native/pages.js'
+import { isPresent } from '../../os/is-present.js'
 import { inspectReplicaLog } from '../../wal/inspect.js'
 import { withKeys } from '../../wal/key-ring.js'
 import type { KeyRing } from '../../wal/key-ring.js'
@@ -74,7 +75,7 @@ export async function salvagePages(
 
 async function copyDatabase(directory: string, { keys, scratch }: SalvageOptions): Promise<string> {
   const [original, copy] = [path.join(directory, 'machine', 'state.db'), path.join(scratch, 'copy')]
-  if (!existsSync(original)) {
+  if (!isPresent(original)) {
     const message = `${original} does not exist; check the name of the database, and --data-dir`
     throw new ClustorError('ERR_NOT_FOUND', message, { fields: { path: original } })
   }
@@ -85,7 +86,7 @@ async function copyDatabase(directory: string, { keys, scratch }: SalvageOptions
     throw new ClustorError('ERR_LOCKED', message, { fields: { path: directory } })
   }
   for (const suffix of ['', '-journal', '-wal']) {
-    if (existsSync(original + suffix))
+    if (isPresent(original + suffix))
       await copyFile(original + suffix, copy + suffix, constants.COPYFILE_FICLONE)
   }
   return copy
