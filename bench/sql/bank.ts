@@ -73,6 +73,7 @@ export const banks = {
   database: defineDatabase({
     connect,
     migrations: [{ name: 'tables', sql }],
+    rehearse: true,
     commands,
     queries: { balance },
   }),

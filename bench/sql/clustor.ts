@@ -12,6 +12,7 @@ import { sumOf } from './applications.js'
 import type { ShopResult } from './applications.js'
 import { banks, connect, drawPayment } from './bank.js'
 import type { BankName, Rows } from './bank.js'
+import { whileEvicting } from './eviction.js'
 import { payThroughLibsql } from './libraries.js'
 import type { Reading } from './member.js'
 import { BankNodes } from './nodes.js'
@@ -112,8 +113,13 @@ async function measure(
   const diskBytes = (): number => deviceWrittenBytes(settings.directory) ?? NaN
   const [bytesBefore, callsBefore] = [diskBytes(), bankNodes.countWriteCalls()]
   const before = await bankNodes.read()
-  const result = sumOf(await runClients(bank, bankNodes, settings))
+  const waitsBefore = bankNodes.countWaits()
+  const run = (): Promise<ShopResult[]> => runClients(bank, bankNodes, settings)
+  const isUncached = settings.load === 'uncached'
+  const result = sumOf(await (isUncached ? whileEvicting(settings.directory, run) : run()))
   const after = await bankNodes.read()
+  const leader = after.findIndex(({ leads }) => leads)
+  const waits = (bankNodes.countWaits()[leader] ?? NaN) - (waitsBefore[leader] ?? NaN)
   const most = (readings: Reading[], field: Figure): number =>
     Math.max(...readings.map((reading) => reading[field]))
   const perTransaction = (field: Figure): number =>
@@ -124,6 +130,7 @@ async function measure(
     cpuUs: perTransaction('cpuUs'),
     writtenBytes: (diskBytes() - bytesBefore) / result.operations,
     writeCalls: (bankNodes.countWriteCalls() - callsBefore) / result.operations,
+    leaderWaits: waits / result.operations,
     stallMs: most(after, 'stallMs'),
     residentBytes: most(after, 'residentBytes'),
     elections: most(after, 'term') - most(before, 'term'),

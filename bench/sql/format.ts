@@ -14,6 +14,7 @@ const head = [
   'CPU µs',
   'KiB written',
   'write calls',
+  'waits',
   'stall ms',
   'MiB',
   'elections',
@@ -32,7 +33,7 @@ export function formatSqlReport(report: SqlReport): {
     notes: [
       formatMachine(machine),
       ...new Set(measurements.map(({ system, version }) => `${system}: ${version}`)),
-      `${whole(scale * accountsPerBranch)} accounts; medians of ${rounds} × ${seconds} s. A ratio is the median of those within each round. CPU time, bytes and calls are those of all nodes for one transaction; stall and memory are the largest of any node.`,
+      `${whole(scale * accountsPerBranch)} accounts; medians of ${rounds} × ${seconds} s. A ratio is the median of those within each round. CPU time, bytes and calls are those of all nodes for one transaction, and waits those of the leader's event loop; stall and memory are the largest of any node.`,
     ],
     tables: loads.map((load) => ({
       title: load,
@@ -99,6 +100,7 @@ function rowOf(group: readonly Measurement[]): string[] {
     whole(median(all('cpuUs'))),
     (median(all('writtenBytes')) / 1024).toFixed(1),
     median(all('writeCalls')).toFixed(2),
+    median(all('leaderWaits')).toFixed(2),
     whole(Math.max(...all('stallMs'))),
     whole(Math.max(...all('residentBytes')) / 2 ** 20),
     whole(all('elections').reduce((sum, count) => sum + count)),

@@ -5,7 +5,7 @@ export type Load = 'read' | 'write' | 'request'
 export type Calls = Record<Load, (id: number) => unknown>
 
 const rowCount = 100_000
-const requestReadCount = 8
+export const requestReadCount = 8
 const blobBytes = 100_000
 
 export const schema = `
@@ -18,7 +18,7 @@ export const statements = {
   write: 'UPDATE accounts SET balance = balance + 1 WHERE id = ?',
 }
 
-const randomId = (): number => Math.floor(Math.random() * rowCount)
+export const randomId = (): number => Math.floor(Math.random() * rowCount)
 
 /** The methods are bound now, so a driver that is wrapped later costs them nothing. */
 export function callsOf(connection: ReturnType<typeof connect>): Calls {
@@ -59,10 +59,12 @@ export function writeLarge(connection: ReturnType<typeof connect>, bytes: number
   return { bytes, seconds, peakBytesBefore, peakBytesAfter: peakBytes() }
 }
 
-/** A commit to it is as durable as one on a single node. */
+/** They make a commit to a file as durable as one on a single node. */
+export const fileSettings = 'PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL'
+
 export function callsOfNewFile(path: string): Calls {
   const file = connect(path)
-  file.exec(`PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; ${schema}`)
+  file.exec(`${fileSettings}; ${schema}`)
   return callsOf(file)
 }
 

@@ -12,6 +12,7 @@ import { makeWorkDirectory } from '../work-directory.js'
 import type { LargeWrite } from './mount-loads.js'
 import type { MountOrder } from './mount-member.js'
 import { BankNodes } from './nodes.js'
+import { hasSqlite3 } from './sqlite3-loads.js'
 import { benchStandby } from './standby.js'
 import type { StandbyRow } from './standby.js'
 
@@ -90,7 +91,10 @@ export async function benchMounts(
     const largeWrite = largeBytes === undefined ? null : await measureLargeWrite(nodes, largeBytes)
     await nodes.kill()
     const standby: StandbyRow[] = []
-    for (const run of standbyRuns) {
+    const sqlite3Runs = hasSqlite3()
+      ? standbyRuns.map((run) => ({ ...run, driver: 'sqlite3' as const }))
+      : []
+    for (const [position, run] of [...standbyRuns, ...sqlite3Runs].entries()) {
       const plan = {
         ...run,
         sliceSeconds,
@@ -98,7 +102,7 @@ export async function benchMounts(
         warmUp,
         signal: context.signal,
       }
-      standby.push(...(await benchStandby(path.join(directory, `standby-${run.nodeCount}`), plan)))
+      standby.push(...(await benchStandby(path.join(directory, `standby-${position}`), plan)))
     }
     return { machine: describeMachine(context.directory), slices, standby, largeWrite }
   } finally {
@@ -125,6 +129,9 @@ export function formatMountReport({ machine, slices, standby, largeWrite }: Moun
     notes: [
       formatMachine(machine),
       `Medians of ${slices.length} alternating slices of ${sliceSeconds} s.`,
+      ...(standby.some(({ driver }) => driver === 'sqlite3')
+        ? []
+        : ['The package sqlite3 is measured only if the working directory has it.']),
     ],
     tables: [
       { title: 'One caller on a follower', head: ['case', 'calls/s'], rows },
@@ -139,8 +146,8 @@ export function formatMountReport({ machine, slices, standby, largeWrite }: Moun
 }
 
 function standbyTable(standby: readonly StandbyRow[]): ReportTable {
-  const rows = standby.map(({ load, nodeCount, pairs }) => [
-    loadNames[load],
+  const rows = standby.map(({ load, driver, nodeCount, pairs }) => [
+    driver === undefined ? loadNames[load] : `${loadNames[load]}, ${driver}`,
     String(nodeCount),
     formatRate(pairs.map(({ mount }) => mount)),
     formatRate(pairs.map(({ file }) => file)),

@@ -74,6 +74,18 @@ export class BankNodes {
     }
   }
 
+  /** How often the event loop of each node has slept so far; NaN where the system does not tell. */
+  countWaits(): number[] {
+    return this.#children.map(({ pid }) => {
+      try {
+        const status = readFileSync(`/proc/${String(pid)}/status`, 'utf8')
+        return Number(/^voluntary_ctxt_switches:\s+(\d+)/m.exec(status)?.[1])
+      } catch {
+        return NaN
+      }
+    })
+  }
+
   /** A lone client runs on a follower, as it does two times out of three. */
   runShop(order: ShopOrder): Promise<ShopResult[]> {
     return this.ask((position) => shareOf(order, position))

@@ -63,7 +63,7 @@ export async function generatePrismaClient(dialect: Dialect, signal: AbortSignal
     await promisify(execFile)(process.execPath, [program, 'generate', `--schema=${file}`], options)
   } catch (cause) {
     signal.throwIfAborted()
-    const message = `cannot generate Prisma's client; run npm install prisma @prisma/client @prisma/adapter-libsql @prisma/adapter-pg in the working directory (${messageOf(cause)})`
+    const message = `cannot generate Prisma's client; run npm install prisma@7 @prisma/client@7 @prisma/adapter-libsql@7 @prisma/adapter-pg@7 in the working directory (${messageOf(cause)})`
     throw new ClustorError('ERR_INVALID_ARGUMENT', message, { cause })
   }
 }

@@ -110,6 +110,11 @@ async function prepare(settings: SqlSettings, { signal }: RunContext): Promise<v
 }
 
 function assertSupported({ systems, loads }: SqlSettings): void {
+  const cached = systems.find((system) => ['postgres', 'sqlite', 'memory'].includes(system))
+  if (loads.includes('uncached') && cached !== undefined) {
+    const message = `the load uncached runs on database and encrypted, not on ${cached}; pass --definition database`
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message)
+  }
   for (const load of loads.filter((each) => isLibraryLoad(each) || isShopLoad(each))) {
     const able = load === 'drizzle' || isShopLoad(load) ? ['database', 'postgres'] : ['database']
     const other = systems.find((system) => ![...able, 'baseline', 'large'].includes(system))

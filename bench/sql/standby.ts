@@ -11,6 +11,7 @@ import { freePortRange } from '../../src/testing.js'
 import { killChildren } from '../cluster/processes.js'
 import { callsOfNewFile, rateOf } from './mount-loads.js'
 import type { Load } from './mount-loads.js'
+import { callsOfSqlite3 } from './sqlite3-loads.js'
 
 /** Calls a second in two neighbouring slices. */
 export interface StandbyPair {
@@ -20,11 +21,13 @@ export interface StandbyPair {
 
 export interface StandbyRow {
   readonly load: Load
+  /** Absent for `node:sqlite` or better-sqlite3. */
+  readonly driver?: 'sqlite3' | undefined
   readonly nodeCount: number
   readonly pairs: readonly StandbyPair[]
 }
 
-interface Plan {
+interface Plan extends Pick<StandbyRow, 'driver'> {
   readonly nodeCount: number
   readonly loads: readonly Load[]
   readonly sliceSeconds: number
@@ -36,15 +39,17 @@ interface Plan {
 const register = new URL('../../lib/cli/register/main.js', import.meta.url).href
 
 export async function benchStandby(directory: string, plan: Plan): Promise<StandbyRow[]> {
-  const { nodeCount, loads, sliceSeconds, sliceCount, warmUp, signal } = plan
+  const { driver, nodeCount, loads, sliceSeconds, sliceCount, warmUp, signal } = plan
   await mkdir(directory)
   // This process has no mount, so its driver is not wrapped.
-  const file = callsOfNewFile(path.join(directory, 'file.db'))
-  const children = await startApplications(directory, nodeCount)
+  const file = await (driver === 'sqlite3' ? callsOfSqlite3 : callsOfNewFile)(
+    path.join(directory, 'file.db'),
+  )
+  const children = await startApplications(directory, plan)
   try {
     const ask = await whenActive(children)
     for (const load of loads) await ask(load, warmUp / loads.length)
-    const rows = loads.map((load) => ({ load, nodeCount, pairs: [] as StandbyPair[] }))
+    const rows = loads.map((load) => ({ load, driver, nodeCount, pairs: [] as StandbyPair[] }))
     for (let count = 0; count < sliceCount; count++) {
       for (const { load, pairs } of rows) {
         signal.throwIfAborted()
@@ -60,7 +65,10 @@ export async function benchStandby(directory: string, plan: Plan): Promise<Stand
   }
 }
 
-async function startApplications(directory: string, nodeCount: number): Promise<ChildProcess[]> {
+async function startApplications(
+  directory: string,
+  { nodeCount, driver }: Plan,
+): Promise<ChildProcess[]> {
   const port = await freePortRange(2 * nodeCount)
   const addressesOf = (position: number): object => ({
     listen: `127.0.0.1:${port + 2 * position}`,
@@ -72,9 +80,9 @@ async function startApplications(directory: string, nodeCount: number): Promise<
   const start = async (nodeId: string): Promise<ChildProcess> => {
     const place = path.resolve(directory, nodeId)
     const node = { nodeId, dataDir: place, members, adminListen: 'none' }
-    const mounts = { bank: { path: `${place}.db` } }
+    const mounts = { bank: { path: `${place}.db`, otherDrivers: driver === 'sqlite3' } }
     await writeFile(`${place}.toml`, stringify({ standby: true, ...node, mounts }))
-    return fork(program, [mounts.bank.path], {
+    return fork(program, [mounts.bank.path, driver ?? ''], {
       execArgv: [...process.execArgv, '--import', register],
       env: { ...process.env, CLUSTOR_CONFIG: `${place}.toml` },
     })

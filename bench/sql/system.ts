@@ -19,8 +19,15 @@ const shopLoads = [
 export type ShopLoad = (typeof shopLoads)[number]
 export type DrizzleLoad = Exclude<ShopLoad, 'prisma'>
 
-/** The first three are pgbench's `tpcb-like`, `simple-update` and `select-only`. */
-export const loadNames = ['tpcb', 'update', 'select', ...libraryLoads, ...shopLoads] as const
+/** The first three are pgbench's `tpcb-like`, `simple-update` and `select-only`. `uncached` is `tpcb` without the page cache. */
+export const loadNames = [
+  'tpcb',
+  'update',
+  'select',
+  'uncached',
+  ...libraryLoads,
+  ...shopLoads,
+] as const
 export type LoadName = (typeof loadNames)[number]
 
 export const isLibraryLoad = (load: LoadName): load is LibraryLoad =>
@@ -63,6 +70,8 @@ export interface NodeFigures {
   readonly writtenBytes: number
   /** The system calls with which all nodes write to files and sockets, for one transaction. NaN where the system does not tell. */
   readonly writeCalls: number
+  /** How often the leader's event loop has slept for one transaction, also while it was idle. NaN where the system does not tell. */
+  readonly leaderWaits: number
   /** The longest delay of any node's event loop. */
   readonly stallMs: number
   /** Of the largest node. */
