@@ -6,7 +6,6 @@ import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 
-import { hasDriver, neededDriver } from '../../sqlite/fixtures/driver.js'
 import { PlantedBuild } from './planted-build.js'
 import { logBugs, plantedBugs } from './planted.js'
 import { nodeBugs } from './planted-in-node.js'
@@ -54,7 +53,7 @@ function selectionOf({ step, settings, isRepeated, needsDatabase }: NodeBug): st
   if (settings !== undefined)
     return ['--swarm', ...withStep, ...settings.map((name) => `--setting=${name}`)]
   if (needsDatabase === true) return [step === 'storm' ? '--database-storms' : `--${step}`]
-  // A recorded seed must not depend on whether a driver is installed.
+  // These bugs need no database, and their seeds were recorded without one.
   return [...(step === 'uploads' ? ['--backups'] : withStep), '--no-sqlite']
 }
 
@@ -69,12 +68,9 @@ const { values } = parseArgs({
 })
 
 const seedByBug = JSON.parse(readFileSync(seedsFile, 'utf8')) as Record<string, number | undefined>
-const chosen = [...plantedBugs, ...logBugs, ...nodeBugs].filter(({ name }) =>
+const bugs = [...plantedBugs, ...logBugs, ...nodeBugs].filter(({ name }) =>
   name.includes(values.only),
 )
-const skipped = chosen.filter((bug) => 'needsDatabase' in bug && !hasDriver)
-for (const { name } of skipped) console.log(`- [skip] ${name} (needs ${neededDriver})`)
-const bugs = chosen.filter((bug) => !skipped.includes(bug))
 const soundSeeds = new Set<string>()
 const copy = new PlantedBuild(build)
 try {

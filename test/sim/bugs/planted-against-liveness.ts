@@ -9,12 +9,6 @@ export const livenessBugs: readonly PlantedBug[] = [
     replacement: 'this.#core.rearmElectionTimer();',
   },
   {
-    name: 'small writes may fill a disk for good',
-    file: 'database/page-log/admission.js',
-    text: 'space.takesSmallWrite(pageBytes)',
-    replacement: 'true',
-  },
-  {
     name: 'a replica stays stopped after a failed sync',
     file: 'node/replicas/stop-causes.js',
     text: "ERR_LOG_POISONED: 'reopen',",
@@ -25,6 +19,9 @@ export const livenessBugs: readonly PlantedBug[] = [
     file: 'node/partitions/supervisor.js',
     text: 'spec.name === (name ?? spec.name)',
     replacement: 'true',
+    also: [
+      { file: 'node/control/keeper.js', text: 'name === (partition ?? name)', replacement: 'true' },
+    ],
   },
   {
     name: 'a leader whose disk hangs keeps leading',

@@ -153,4 +153,10 @@ export const databaseBugs: readonly PlantedBug[] = [
     text: 'await deadline.race(write.outcome)',
     replacement: "'committed'",
   },
+  {
+    name: 'small writes may fill a disk for good',
+    file: 'database/page-log/admission.js',
+    text: 'space.takesSmallWrite(pageBytes)',
+    replacement: 'true',
+  },
 ]

@@ -15,7 +15,7 @@ export interface NodeBug extends PlantedBug {
   readonly settings?: readonly Setting[]
   /** The step shows it so rarely that the seeds do nothing else. */
   readonly isRepeated?: boolean
-  /** The storms that aim at a database, or the seeds of that step's own flag, are searched instead. That needs a SQLite driver. */
+  /** The storms that aim at a database, or the seeds of that step's own flag, are searched instead. */
   readonly needsDatabase?: boolean
 }
 

@@ -6,6 +6,7 @@ export const databaseCases = [
   'large write',
   'refused small write',
   'mount',
+  'mount with a pool',
   'vacuum',
   'remote write lock',
   'dropped layer',

@@ -6,7 +6,6 @@ import { parseArgs } from 'node:util'
 import { setFlagsFromString } from 'node:v8'
 
 import { describeError } from '../../campaign/violation.js'
-import { hasDriver, neededDriver } from '../../sqlite/fixtures/driver.js'
 import { crashPointPlan, procedures } from './crash-points.js'
 import type { ProcedureName } from './crash-points.js'
 import { databaseCases } from './database-cases.js'
@@ -30,11 +29,9 @@ const crashPointFlags = ['procedure', 'from', 'to', 'every'] as const
 
 type Job = (thread: WorldThread) => Promise<void>
 
-// The buffers of simulated files would start several full garbage collections a second. These flags are those of Node.js 24.
-if (process.versions.v8.startsWith('13.')) {
-  setFlagsFromString('--external-memory-accounted-in-global-limit')
-  setFlagsFromString('--initial-old-space-size=512')
-}
+// The buffers of simulated files would start several full garbage collections a second.
+setFlagsFromString('--external-memory-accounted-in-global-limit')
+setFlagsFromString('--initial-old-space-size=512')
 
 const options = readOptions()
 const report = new Report(options)
@@ -55,7 +52,6 @@ async function work(): Promise<void> {
 }
 
 function seedJobs(): Job[] {
-  if (!hasDriver) console.log(`SQLite machines run in memory instead; they need ${neededDriver}`)
   const { preset, repeat, hasOneNode, usesSqlite, isStrict, journalFile } = options
   const flags = [
     ...(repeat === undefined ? [] : [`--repeat ${repeat}`]),
@@ -224,7 +220,7 @@ function parseOptions() {
     listsPairs: values.pairs,
     threadCount: count('jobs', availableParallelism()),
     journalFile: values.journal,
-    usesSqlite: hasDriver && !values['no-sqlite'],
+    usesSqlite: !values['no-sqlite'],
     stopsAtFirst: values.first,
     hasCrashPoints: values['crash-points'],
     procedureNames,

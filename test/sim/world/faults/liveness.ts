@@ -159,7 +159,8 @@ export async function duringLastingFault(
   const victim = anyOf(random, [step.node, ...leaders, anyOf(random, nodes.names)])
   const disturb = async (): Promise<void> => {
     await sleep(integerBetween(random, 1, anyOf(random, [20, 300, 2_000])))
-    const heal = inject(step, victim)
+    // The operation may have removed that node by now.
+    const heal = inject(step, nodes.names.includes(victim) ? victim : anyOf(random, nodes.names))
     await sleep(integerBetween(random, 500, 7_000))
     heal()
   }

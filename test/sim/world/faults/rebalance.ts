@@ -1,5 +1,6 @@
 /** Crowds some nodes with new partitions, and rebalances the cluster while the clients write. */
 import { integerBetween } from '../../../../src/base/random.js'
+import type { RebalanceStep } from '../../../../src/index.js'
 import { anyOf } from '../../../campaign/plan.js'
 import { NotApplicable } from '../../../campaign/step-context.js'
 import { eventually, expect } from '../../../campaign/violation.js'
@@ -28,6 +29,8 @@ export async function rebalance(step: FaultContext): Promise<void> {
   // Not through `administer`, whose requests are repeated later and must then change nothing.
   const run = (timeoutMs: number): Promise<unknown> =>
     nodes.ask([anyOf(random, nodes.names)], ({ cluster }) => cluster.rebalance({ timeoutMs }))
+  const plannedSteps = async (): Promise<readonly RebalanceStep[]> =>
+    (await nodes.ask(nodes.names, ({ cluster }) => cluster.previewRebalance())).steps
   if (step.has('sleep')) await operator.costs.checkClosing(extras)
   const shortRuns = Array.from({ length: integerBetween(random, 0, 2) }, () =>
     run(integerBetween(random, 50, 2_000)).catch(() => undefined),
@@ -38,8 +41,13 @@ export async function rebalance(step: FaultContext): Promise<void> {
     if (step.has('sleep')) await operator.costs.checkClosing(extras)
     await run(20_000)
     await operator.converge()
-    const plan = await nodes.ask(nodes.names, ({ cluster }) => cluster.previewRebalance())
-    expect(plan.steps.length === 0, `a second plan has steps: ${JSON.stringify(plan.steps)}`)
+    let steps = await plannedSteps()
+    // The check of convergence has woken the tenants, each with any leader, so the run could not count their leaders.
+    if (step.has('sleep') && steps.length > 0 && steps.every(({ kind }) => kind === 'transfer')) {
+      await run(20_000)
+      steps = await plannedSteps()
+    }
+    expect(steps.length === 0, `a second plan has steps: ${JSON.stringify(steps)}`)
     assertEven({ operator, nodes }, extras)
   })
 

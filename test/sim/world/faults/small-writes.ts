@@ -10,6 +10,8 @@ import type { Ballast } from '../workload/tally-transaction.js'
 const deletedBytes = 300_000
 /** Far more than the free space and the compacted logs can take. */
 const writeCountMax = 200
+/** A change of leader leaves an outcome open. Writes that keep timing out mean that the log has no room left. */
+const unknownCountMax = 10
 
 export async function fillWithSmallWrites(step: FaultContext): Promise<void> {
   const { operator, nodes, random, note } = step
@@ -56,6 +58,8 @@ async function writeUntilRefused({ operator, random }: FaultContext): Promise<Ba
   const written: Ballast[] = []
   while (written.at(-1)?.outcome !== 'refused') {
     check(written.length < writeCountMax, 'no write is refused although the disks are full')
+    const unknownCount = written.filter(({ outcome }) => outcome === 'unknown').length
+    check(unknownCount < unknownCountMax, 'writes to full disks time out instead of being refused')
     const bytes = integerBetween(random, 20_000, 200_000)
     written.push(await operator.typed.writeBallast(bytes, 'transaction'))
   }

@@ -9,6 +9,7 @@ import type { ClustorError, Node } from '../../../../src/index.js'
 import { mountedDatabase } from '../../../../src/node/databases/mounts.js'
 import { PendingPartition } from '../../../../src/node/partitions/pending-partition.js'
 import { applicationsOf } from '../../../../src/node/standby/applications.js'
+import type { Migrator } from '../../../../src/node/standby/migrator.js'
 import type { Standby } from '../../../../src/node/standby/standby.js'
 import type { Replica } from '../../../../src/replica/replica.js'
 import type { SqlDatabase } from '../../../../src/sqlite.js'
@@ -30,6 +31,68 @@ export interface Post {
 const neverClosed = new AbortController().signal
 const createPosts = 'CREATE TABLE IF NOT EXISTS posts (id INTEGER PRIMARY KEY, text, generation)'
 
+const databaseOn = (node: Node, partition: string): MountedDatabase =>
+  mountedDatabase(partition, () => {
+    const replica = node.partition(partition)
+    return replica instanceof PendingPartition ? undefined : (replica as Replica | undefined)
+  })
+
+const writerOf = (database: MountedDatabase): ThreadWriter =>
+  new ThreadWriter({
+    database,
+    client: 'an application',
+    transactions: new OpenTransactions(0),
+    isWriting: () => true,
+    recallLock: () => false,
+    onIdle: () => undefined,
+  })
+
+/** A migrator with `migratorTakesOver`. */
+export class SimulatedMigrator {
+  readonly migrator: Migrator
+  readonly #mount: { readonly partition: string; readonly database: MountedDatabase }
+  readonly #writer: ThreadWriter
+  readonly #timeoutMs: number
+
+  constructor(node: Node, { partition, failoverMs, timeoutMs }: ApplicationSettings) {
+    this.#mount = { partition, database: databaseOn(node, partition) }
+    this.#writer = writerOf(this.#mount.database)
+    this.#timeoutMs = timeoutMs
+    const onTakeover = (): void => undefined
+    this.migrator = applicationsOf(node).migrate([this.#mount], { failoverMs, onTakeover })
+  }
+
+  /** One transaction. @param text of its post; null to change nothing. @param think runs between the lock and the commit. */
+  async write(text: string | null, think = (): Promise<void> => Promise.resolve()): Promise<void> {
+    const deadline = (): Deadline => new Deadline(this.#timeoutMs, neverClosed)
+    const writer = this.#writer
+    try {
+      let base = (await writer.lock(deadline())).lock.log
+      let checksum = base.newestChecksum
+      const isCurrent = (log: typeof base): boolean =>
+        log === base && log.newestChecksum === checksum
+      const draft: Draft = {
+        changesSchema: false,
+        adopt: (log, { connection }) => {
+          if (!isCurrent(log)) return false
+          connection.run('INSERT INTO posts VALUES (NULL, ?, 0)', text)
+          return true
+        },
+      }
+      await think()
+      if (text === null) return
+      const commit = () =>
+        this.migrator.commit(this.#mount, { draft, writer, isCurrent, deadline: deadline() })
+      while (typeof (await commit()) === 'string') {
+        base = await this.#mount.database.read(deadline())
+        checksum = base.newestChecksum
+      }
+    } finally {
+      writer.release()
+    }
+  }
+}
+
 export class SimulatedApplication {
   readonly standby: Standby
   /** Resolves when its process must end. */
@@ -44,22 +107,12 @@ export class SimulatedApplication {
 
   constructor(node: Node, settings: ApplicationSettings) {
     const { partition, failoverMs } = settings
-    const database = mountedDatabase(partition, () => {
-      const replica = node.partition(partition)
-      return replica instanceof PendingPartition ? undefined : (replica as Replica | undefined)
-    })
+    const database = databaseOn(node, partition)
     let end: (cause: ClustorError | 'handover') => void = () => undefined
     this.ended = new Promise((resolve) => (end = resolve))
     this.#settings = settings
     this.#database = database
-    this.#writer = new ThreadWriter({
-      database,
-      client: 'an application',
-      transactions: new OpenTransactions(0),
-      isWriting: () => true,
-      recallLock: () => false,
-      onIdle: () => undefined,
-    })
+    this.#writer = writerOf(database)
     const mount = {
       ...settings,
       database,

@@ -242,17 +242,19 @@ export class TallyClients {
     }
   }
 
-  /** Transactions in a row keep the write lock. */
+  /** Transactions in a row keep the write lock, and the connections of a pool take turns with it. */
   async #useMount(name: string): Promise<void> {
     const mounts = new Map<object, SimulatedMount>()
-    for (let left = anyOf(this.#traffic.random, [1, 1, 4]); left > 0; left--) {
-      await this.#add('mount', (input, style) =>
+    const add = (method: 'add' | 'addInTurn'): Promise<void> =>
+      this.#add(method === 'add' ? 'mount' : 'mount with a pool', (input, style) =>
         this.#program.withHandle(name, (_, node) => {
           if (!mounts.has(node)) mounts.set(node, new SimulatedMount(node))
-          return mounts.get(node)!.add(input, style)
+          return mounts.get(node)![method](input, style)
         }),
       )
-    }
+    const shape = anyOf(this.#traffic.random, [1, 1, 4, 'pool'] as const)
+    if (shape === 'pool') await Promise.all([1, 2, 3].map(() => add('addInTurn')))
+    else for (let left: number = shape; left > 0; left--) await add('add')
   }
 
   #transact(place: Place): Promise<void> {
@@ -266,7 +268,7 @@ export class TallyClients {
   }
 
   async #add(
-    form: keyof typeof libraryCalls | 'mount',
+    form: keyof typeof libraryCalls | 'mount' | 'mount with a pool',
     run: (input: Addition, style: TransactionStyle) => Promise<TransactionResult | null>,
   ): Promise<void> {
     const traffic = this.#traffic

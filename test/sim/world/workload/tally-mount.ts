@@ -22,6 +22,8 @@ import { replaceBallast, typedPartition } from './tally.js'
 import type { Addition } from './tally.js'
 
 const neverClosed = new AbortController().signal
+/** Those of SQLite's own busy handler. */
+const busyDelaysMs = [1, 2, 5, 10, 15, 20, 25, 25, 25, 50, 50, 100]
 const deadline = (): Deadline => new Deadline(3_000, neverClosed)
 const rowOf = (database: SqlDatabase, sql: string, ...values: number[]): SqlValue[] =>
   Object.values(database.prepare<Record<string, SqlValue>>(sql).all(...values)[0] ?? {})
@@ -29,6 +31,7 @@ const rowOf = (database: SqlDatabase, sql: string, ...values: number[]): SqlValu
 export class SimulatedMount {
   readonly #database: MountedDatabase
   readonly #writer: ThreadWriter
+  #isTurnTaken = false
 
   constructor(node: Node) {
     const database = (this.#database = mountedDatabase(typedPartition, () => {
@@ -45,11 +48,33 @@ export class SimulatedMount {
     })
   }
 
-  async add(addition: Addition, { pauseMs }: TransactionStyle): Promise<TransactionResult> {
+  /** As one of several connections of `otherDrivers`, which share the lock of their process. One that finds it taken reads
+   *  again at each attempt of its busy handler, and so beside the commit of another. */
+  async addInTurn(addition: Addition, style: TransactionStyle): Promise<TransactionResult> {
+    for (const delayMs of busyDelaysMs) {
+      if (!this.#isTurnTaken) {
+        this.#isTurnTaken = true
+        return this.add(addition, style, { withholdsResult: false }).finally(
+          () => (this.#isTurnTaken = false),
+        )
+      }
+      const result = await this.#readHead()
+      if (addition.throws || result.head === null) return result
+      await pause(delayMs)
+    }
+    return { outcome: 'not-applied', head: null }
+  }
+
+  /** @param withholdsResult whether its driver is wrapped, so that a kept lock needs no read unless nothing is committed. */
+  async add(
+    addition: Addition,
+    { pauseMs }: TransactionStyle,
+    { withholdsResult } = { withholdsResult: true },
+  ): Promise<TransactionResult> {
     let isCommitting = false
     try {
       const { lock, wasKept } = await this.#writer.lock(deadline())
-      if (wasKept && addition.throws) await this.#database.read(deadline())
+      if (wasKept && (addition.throws || !withholdsResult)) await this.#database.read(deadline())
       const [latest, last] = lock.host.machine.state.disk.read((database) =>
         ['SELECT text FROM latest', selectLastRow].map((sql) =>
           rowOf(database as SqlDatabase, sql),
@@ -66,13 +91,28 @@ export class SimulatedMount {
       return { outcome: receiptOf(draft.inserted, latest!), head: headAt(last!) }
     } catch (error) {
       this.#writer.release()
-      if (error instanceof StorageFault) return { outcome: 'not-applied', head: null }
-      if (!(error instanceof ClustorError) || error.effect === 'defect') throw error
-      return {
-        outcome: isCommitting && error.code === 'ERR_PROPOSAL_LOST' ? 'unknown' : 'not-applied',
-        head: null,
-      }
+      return failureOf(error, { isCommitting })
     }
+  }
+
+  async #readHead(): Promise<TransactionResult> {
+    try {
+      const last = await this.#database.query(deadline(), ({ state }) =>
+        state.disk.read((database) => rowOf(database as SqlDatabase, selectLastRow)),
+      )
+      return { outcome: 'not-applied', head: headAt(last) }
+    } catch (error) {
+      return failureOf(error, { isCommitting: false })
+    }
+  }
+}
+
+function failureOf(error: unknown, { isCommitting }: { isCommitting: boolean }): TransactionResult {
+  if (error instanceof StorageFault) return { outcome: 'not-applied', head: null }
+  if (!(error instanceof ClustorError) || error.effect === 'defect') throw error
+  return {
+    outcome: isCommitting && error.code === 'ERR_PROPOSAL_LOST' ? 'unknown' : 'not-applied',
+    head: null,
   }
 }
 

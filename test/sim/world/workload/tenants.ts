@@ -4,10 +4,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { integerBetween } from '../../../../src/base/random.js'
 import type { Random } from '../../../../src/base/random.js'
 import type { Client } from '../../../../src/client.js'
-import { hasDriver } from '../../../sqlite/fixtures/driver.js'
 import type { Operator } from '../../../campaign/operator.js'
 import { anyOf } from '../../../campaign/plan.js'
-import { eventually } from '../../../campaign/violation.js'
+import { codeOf, eventually } from '../../../campaign/violation.js'
 import { check, ignoreOutage } from './checks.js'
 import { tenantAfter, tenantMachine } from './tenant.js'
 import type { TenantRow } from './tenant.js'
@@ -43,7 +42,7 @@ export class Tenants {
   async create(operator: Operator, random: Random): Promise<void> {
     if (this.all.length > 0) return
     for (let at = 0; at < 3 + (this.isCrowded ? crowdCount : 0); at++) {
-      const isDatabase = hasDriver && at % 3 < 2
+      const isDatabase = at % 3 < 2
       this.all.push({ name: `tenant${at}`, isDatabase, writes: new Set(), timers: new Map() })
     }
     // Two placed partitions give a new node something to take.
@@ -69,16 +68,17 @@ export class Tenants {
       await sleep({ 'at random': pauseMs, 'at once': 0, 'in turn': 400 * at }[order])
       const writes = anyOf(random, [true, true, false])
       const afterMs = anyOf(random, [0, integerBetween(random, 1, 20_000)])
-      await (writes ? this.#write(client, tenant, afterMs) : readTenant(client, tenant)).catch(
-        ignoreOutage,
-      )
+      const call = writes
+        ? this.#writeAmidFaults(client, tenant, afterMs)
+        : readTenant(client, tenant)
+      await call.catch(ignoreOutage)
     }
     await Promise.all(this.all.filter(() => anyOf(random, [true, true, false])).map(callAfterPause))
   }
 
   /** One write and one read, neither of which may fail. */
   async writeAndRead(client: Client, tenant: Tenant): Promise<void> {
-    await this.#write(client, tenant, 0)
+    await this.#write(client, tenant, ++this.#lastId, 0)
   }
 
   /** @returns its rows. @throws Violation unless they have each acknowledged write once, and with `hasFired` each timer up to `lastDueMs`. */
@@ -99,9 +99,20 @@ export class Tenants {
     if (dueMs <= Date.now() + timerMsMax) this.lastDueMs = Math.max(this.lastDueMs, dueMs)
   }
 
-  /** @param afterMs above 0, a database sets a timer that writes. */
-  async #write(client: Client, tenant: Tenant, afterMs: number): Promise<void> {
+  /** A replica that has restarted answers a retry without its result. That acknowledges the write, so it must be kept. */
+  async #writeAmidFaults(client: Client, tenant: Tenant, afterMs: number): Promise<void> {
     const id = ++this.#lastId
+    try {
+      await this.#write(client, tenant, id, afterMs)
+    } catch (error) {
+      if (codeOf(error) !== 'ERR_RESULT_GONE' || !tenant.isDatabase) throw error
+      if (afterMs === 0) tenant.writes.add(id)
+      else tenant.timers.set(id, Date.now() + afterMs)
+    }
+  }
+
+  /** @param afterMs above 0, a database sets a timer that writes. */
+  async #write(client: Client, tenant: Tenant, id: number, afterMs: number): Promise<void> {
     if (!tenant.isDatabase) await client.keyValue(tenant.name).put(String(id), '', patiently)
     else {
       const { commands } = await client.machine(tenant.name, definition, patiently)
