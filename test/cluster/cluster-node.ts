@@ -30,7 +30,7 @@ process.send?.('ready')
 async function close(): Promise<void> {
   await node.close()
   process.removeAllListeners('disconnect')
-  process.disconnect()
+  process.disconnect?.()
 }
 
 /** Tries again while only the moment does not admit the change. */

@@ -19,11 +19,11 @@ export const asUser = {
 
 export const asRoot = {
   command: ['bash', path.join(packageRoot, 'scripts/release/private-system.sh'), 'system'],
-  needs: 'root, iproute2, systemd, promtool',
+  needs: 'root, iproute2, systemd, promtool, HAProxy',
   isPossible:
     asUser.isPossible &&
     process.getuid?.() === 0 &&
-    ['systemctl', 'promtool'].every((name) => findProgram(name) !== null),
+    ['systemctl', 'promtool', 'haproxy'].every((name) => findProgram(name) !== null),
 }
 
 interface Typing {

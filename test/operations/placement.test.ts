@@ -58,7 +58,7 @@ test('a partition is on the nodes that were chosen, moves with its rows, and com
   t.deepEqual([...((await rowOf('orders'))?.nodes ?? [])].sort(), [stays, to].sort())
   t.true(holds(nodes, to, 'orders'))
   await until(() => !holds(nodes, from as Name, 'orders'))
-  t.is(readdirSync(join(nodes.dataDir(from as Name), 'trash')).length, 1)
+  t.is(readdirSync(join(nodes.dataDir(from), 'trash')).length, 1)
 
   const stale = nodes.ask(all, (client) =>
     client.propose('orders', Buffer.from('b'), { routingEpoch: 1 }),

@@ -3,10 +3,8 @@ import test from 'ava'
 import type { PageCount, PageFacts } from '../../src/admin.js'
 import { TestCluster } from '../../src/testing.js'
 import { LoopbackCluster } from '../cluster/loopback-cluster.js'
-import { hasDriver, neededDriver } from '../sqlite/fixtures/driver.js'
 import { defineNotes, init } from '../sqlite/fixtures/notes.js'
 import { browserTest } from '../support/browser.js'
-import { testNeeding } from '../support/needs.js'
 import { quakeReceipt } from '../support/receipt-fixture.js'
 
 /** Bytes of the page and its files without compression. */
@@ -79,7 +77,7 @@ browserTest(
       /missing\s+1\s+1\s/,
     )
   },
-  (title, body) => testNeeding(neededDriver, hasDriver, title, body),
+  (title, body) => test(title, body),
 )
 
 test('everything that a browser can load of the console is less than 80 KB as a node sends it', async (t) => {

@@ -1,6 +1,5 @@
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
-import test from 'ava'
 import type { ExecutionContext } from 'ava'
 import { TestProcess, until } from '../../src/testing.js'
 import { freeAddresses } from '../../src/testing/loopback.js'
@@ -8,22 +7,16 @@ import { clustor } from '../cluster/command.js'
 import { StartedNodes } from '../cluster/started-nodes.js'
 import { queries } from '../deploy/dashboard.js'
 import { toolTest } from '../deploy/tool.js'
-import { hasDriver, neededDriver } from '../sqlite/fixtures/driver.js'
 import { MountedCluster } from '../sqlite/fixtures/mounted-cluster.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 const names = ['n1', 'n2', 'n3'] as const
 const [readyNodes = '', withoutLeader = ''] = queries
-/** The only typed partitions of `clustor start` are databases, which need a SQLite driver. */
-const ofDatabases = /clustor_(application|call|timers|database|transaction|write_queue)/
-
-if (!hasDriver)
-  test.skip(`the queries about databases have data too (needs ${neededDriver})`, () => undefined)
 
 toolTest('prometheus', 'every query of the dashboard has data from a live cluster', async (t) => {
   const admins = await freeAddresses(names.length)
   const nodes = await startNodes(t, admins)
-  const valuesOf = await startPrometheus(t, admins, hasDriver ? [await startApplication(t)] : [])
+  const valuesOf = await startPrometheus(t, admins, [await startApplication(t)])
   const untilIs = (query: string, value: number): Promise<unknown> =>
     until(async () => (await valuesOf(query))[0] === value)
   const flags = [`--endpoints=${nodes.endpoint('n1')}`, `--identity=${nodes.directory}/admin/maria`]
@@ -33,12 +26,10 @@ toolTest('prometheus', 'every query of the dashboard has data from a live cluste
   await clustor(['snapshot', 'create', ...flags])
   await clustor(['partitions', 'freeze', 'default', ...flags])
   t.regex((await clustor(['put', 'refused', 'hello', ...flags])).stderr, /ERR_FROZEN/)
-  if (hasDriver) {
-    await clustor(['sql', 'create', 'shop', ...flags])
-    await clustor(['sql', 'shop', 'CREATE TABLE items (name)', '--write', ...flags])
-  }
+  await clustor(['sql', 'create', 'shop', ...flags])
+  await clustor(['sql', 'shop', 'CREATE TABLE items (name)', '--write', ...flags])
 
-  for (const query of queries.filter((each) => hasDriver || !ofDatabases.test(each))) {
+  for (const query of queries) {
     const hasData = async (): Promise<boolean> => (await valuesOf(query)).some(Number.isFinite)
     await t.notThrowsAsync(until(hasData), query)
   }

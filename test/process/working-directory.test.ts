@@ -1,18 +1,17 @@
 /** A node with relative paths, while its working directory is changed, renamed or removed. */
 import { realpathSync } from 'node:fs'
+import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import { freePorts } from '../../src/testing.js'
-import { hasDriver, neededDriver } from '../sqlite/fixtures/driver.js'
 import { testNeeding } from '../support/needs.js'
 import { runFixture } from '../support/run-fixture.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 type Body = (t: ExecutionContext) => Promise<void>
 
-const test = (title: string, body: Body): void => testNeeding(neededDriver, hasDriver, title, body)
 const linuxTest = (title: string, body: Body): void =>
-  testNeeding(`Linux, and ${neededDriver}`, hasDriver && process.platform === 'linux', title, body)
+  testNeeding('Linux', process.platform === 'linux', title, body)
 
 async function run(t: ExecutionContext, scenario: string) {
   const program = new URL('fixtures/move-working-directory.js', import.meta.url)

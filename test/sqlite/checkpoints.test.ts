@@ -13,7 +13,7 @@ import { diskStorages } from '../../src/machine/storage/storage.js'
 import { sqlite } from '../../src/sqlite.js'
 import type { SqliteConnection } from '../../src/sqlite.js'
 import { testNeeding } from '../support/needs.js'
-import { connect, neededDriver } from './fixtures/driver.js'
+import { connect } from './fixtures/driver.js'
 import { fileHost } from './fixtures/file-host.js'
 import { newDirectory } from './fixtures/notes.js'
 import { imageOptions, mayMount, mount } from './fixtures/volumes.js'
@@ -33,7 +33,7 @@ function assertWhole(t: ExecutionContext, db: unknown, durable: number): void {
 }
 
 testNeeding(
-  `root and a loop device, and ${neededDriver}`,
+  'root and a loop device',
   mayMount,
   'after a power cut on ext4, the store and plain SQLite both find the last checkpoint',
   async (t) => {
@@ -78,7 +78,7 @@ testNeeding(
 )
 
 testNeeding(
-  `root, to mount a small disk, and ${neededDriver}`,
+  'root, to mount a small disk',
   mayMount,
   'on a full disk a write and a checkpoint fail without harm, and succeed when space returns',
   async (t) => {

@@ -1,7 +1,6 @@
 import { findPostgres } from '../../bench/sql/postgres.js'
 import { clustor } from '../cluster/command.js'
 import { testNeeding } from '../support/needs.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 
 function hasPostgres(): boolean {
   try {
@@ -12,8 +11,8 @@ function hasPostgres(): boolean {
 }
 
 testNeeding(
-  `PostgreSQL, and ${neededDriver}`,
-  hasDriver && hasPostgres(),
+  'PostgreSQL',
+  hasPostgres(),
   'bench sql compares a database with PostgreSQL, and restarts it',
   async (t) => {
     const size = [

@@ -7,15 +7,13 @@ import type { AnyDefinition } from '../../src/machine/handle.js'
 import { defineDatabase } from '../../src/sqlite.js'
 import type { SqliteConnection } from '../../src/sqlite.js'
 import { TestCluster, until } from '../../src/testing.js'
-import { testNeeding } from '../support/needs.js'
 import { told } from '../support/told.js'
 import { untilAccepted } from '../support/until-accepted.js'
-import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect } from './fixtures/driver.js'
 import { defineNotes, init, notes, texts } from './fixtures/notes.js'
 import { defineShop, shop } from './fixtures/shop.js'
 
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+const test = ava.serial
 const partition = 'default'
 
 async function start<Definition extends AnyDefinition>(

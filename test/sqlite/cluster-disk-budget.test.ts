@@ -11,7 +11,6 @@ import { loadAddon } from '../../src/native/addon.js'
 import { TestCluster } from '../../src/testing.js'
 import { optionalInCi, testNeeding } from '../support/needs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { neededDriver } from './fixtures/driver.js'
 import { rounds } from './fixtures/rounds.js'
 import { imageOptions, mayMount, mount } from './fixtures/volumes.js'
 
@@ -21,7 +20,7 @@ const freeBytes = 48 * mebibyte
 const options = { machines: { rounds }, requestTimeoutMs: 120_000, sqlTimeoutMs: 0 }
 
 const diskTest = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(`root and a loop device, and ${neededDriver}`, mayMount, title, body, test.serial)
+  testNeeding('root and a loop device', mayMount, title, body, test.serial)
 const slowTest = optionalInCi('it writes several hundred megabytes', diskTest)
 
 const rowsOf = (share: number): number => Math.floor((share * freeBytes) / 4096)

@@ -8,16 +8,14 @@ import type { SqliteConnection } from '../../src/sqlite.js'
 import { TestCluster, until } from '../../src/testing.js'
 import type { TestClusterOptions } from '../../src/testing.js'
 import { clustor } from '../cluster/command.js'
-import { testNeeding } from '../support/needs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { over, told } from '../support/told.js'
 import { untilAccepted } from '../support/until-accepted.js'
 import { databaseIn, start } from './fixtures/cluster.js'
-import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect } from './fixtures/driver.js'
 import { defineShop, shop } from './fixtures/shop.js'
 
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+const test = ava.serial
 
 /** Zeroes the page of a stopped node that has the only row of the table `notes`. */
 function zeroNote(dataDir: string): void {

@@ -9,7 +9,6 @@ import type { ExecutionContext } from 'ava'
 
 import { optionalInCi, testNeeding } from '../support/needs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { neededDriver } from './fixtures/driver.js'
 import type { App } from './fixtures/mounted-app.js'
 import { MountedCluster } from './fixtures/mounted-cluster.js'
 import { mayMount, mount } from './fixtures/volumes.js'
@@ -97,7 +96,7 @@ function diskTest(scenario: Scenario, declare = declareOn(scenario)): void {
 function declareOn({ kind }: Scenario) {
   const canRun = mayMount && spawnSync(`mkfs.${kind}`, ['-V']).status === 0
   return (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-    testNeeding(`root, mkfs.${kind} and ${neededDriver}`, canRun, title, body, test.serial)
+    testNeeding(`root and mkfs.${kind}`, canRun, title, body, test.serial)
 }
 
 diskTest({ kind: 'ext4', names: ['n1'] })

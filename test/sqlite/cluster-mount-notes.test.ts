@@ -5,13 +5,11 @@ import type { ExecutionContext } from 'ava'
 
 import { until } from '../../src/testing.js'
 import { runInProcess } from '../cluster/in-process-command.js'
-import { testNeeding } from '../support/needs.js'
 import { patiently } from './fixtures/cluster.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect } from './fixtures/driver.js'
 import { MountedCluster } from './fixtures/mounted-cluster.js'
 
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+const test = ava.serial
 
 const driver = new URL('fixtures/driver.js', import.meta.url).href
 const keepRunning = "console.log('up'); setInterval(() => undefined, 1000)"
@@ -23,7 +21,8 @@ async function prepare(t: ExecutionContext, names = ['n1']) {
     writeFileSync(cluster.homeOf(name, 'app.mjs'), imports + script)
     return cluster.register(name, 'app.mjs')
   }
-  const why = (name = 'n1') => runInProcess(['why', '--endpoints', cluster.endpoint(name)], {})
+  const why = (name = 'n1', ...flags: string[]) =>
+    runInProcess(['why', '--endpoints', cluster.endpoint(name), ...flags], {})
   const exportData = () =>
     runInProcess(['sql', 'export', 'shop', cluster.path('export.db')], {
       CLUSTOR_CONFIG: cluster.homeOf('n1', 'clustor.toml'),
@@ -116,6 +115,59 @@ test('an empty database can appear as a missing file, and changes to the placeho
   await app.printed(/app\.db on n1 was replaced/, 'stderr')
 
   t.regex((await why()).stdout, /was\s+replaced/)
+})
+
+test('a local database at the path of a mount is reported as not replicated, and stays as it is', async (t) => {
+  const { cluster, start, why } = await prepare(t)
+  cluster.configure('n1', { mount: { missingWhenEmpty: true } })
+  const path = cluster.homeOf('n1', 'app.db')
+  const app = start(
+    `process.on('message', () => (connect('app.db').exec('CREATE TABLE b (v)'), console.log('written'))); ${keepRunning}`,
+  )
+  await app.printed(/up/)
+
+  // Like a driver that the mount does not serve, this process reaches only the file.
+  const foreign = connect(path)
+  foreign.exec('CREATE TABLE a AS SELECT 1')
+  foreign.close()
+  const bytes = readFileSync(path)
+
+  await app.printed(/app\.db on n1 is a local database.*not replicated.*otherDrivers/, 'stderr')
+  // As in 0.7.0, it is a note.
+  await until(async () => (await why()).code === 0, patiently)
+  t.regex((await why('n1', '--json')).stdout, /"mount-placeholder-changed".*not replicated/)
+  app.child.send('write')
+  await app.printed(/written/)
+  await cluster.kill('n1', 'SIGTERM')
+  t.regex((await start('').finish()).stderr, /a mount would hide it/)
+  t.deepEqual(readFileSync(path), bytes)
+})
+
+test('with otherDrivers, a backup that the application moves onto its database is a problem', async (t) => {
+  const { cluster, start, why } = await prepare(t)
+  cluster.configure('n1', { mount: { otherDrivers: true } })
+  const restore = `connect('app.db').exec("CREATE TABLE a (v); VACUUM INTO 'copy.db'"); fs.renameSync('copy.db', 'app.db')`
+
+  await start(`${restore}; ${keepRunning}`).printed(/is a local database/, 'stderr')
+
+  const { code, stdout } = await why('n1', '--json')
+  t.is(code, 3)
+  t.regex(stdout, /"mount-not-replicated"/)
+})
+
+test('status shows the partition default, and names the mounted database beside its result', async (t) => {
+  const { cluster, start } = await prepare(t)
+  cluster.configure('n1', { standby: true })
+  await start(keepRunning).printed(/up/)
+  const status = (...flags: string[]) =>
+    runInProcess(['status', ...flags], { CLUSTOR_CONFIG: cluster.homeOf('n1', 'clustor.toml') })
+
+  const [usual, mounted] = [await status(), await status('--partition=shop')]
+
+  t.notRegex(usual.stdout, /application|mounted/)
+  t.regex(usual.stderr, /^mounted database: shop; `clustor status --partition shop`/)
+  t.regex(mounted.stdout, /^application: active on n1/m)
+  t.is(mounted.stderr, '')
 })
 
 test('nodes that mount different databases at one path say so', async (t) => {

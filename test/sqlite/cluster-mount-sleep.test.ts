@@ -2,15 +2,15 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 
+import test from 'ava'
+
 import { until } from '../../src/testing.js'
-import { testNeeding } from '../support/needs.js'
 import { patiently } from './fixtures/cluster.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { MountedCluster } from './fixtures/mounted-cluster.js'
 
 const title = 'a mount wakes its database, and keeps it open until the mount ends'
 
-testNeeding(neededDriver, hasDriver, title, async (t) => {
+test(title, async (t) => {
   const cluster = new MountedCluster(await MountedCluster.prepare({ owner: t, names: ['n1'] }))
   const sleeps = (name: string): boolean =>
     existsSync(join(cluster.dataDir('n1'), name, 'asleep.json'))

@@ -1,12 +1,11 @@
 /** What the node sees of an application under `clustor/register`, and what its backups and child processes get. */
 import { readFileSync } from 'node:fs'
 import ava from 'ava'
-import type { ExecutionContext } from 'ava'
 
 import { until } from '../../src/testing.js'
 import { clustor, untilOutput } from '../cluster/command.js'
 import { testNeeding } from '../support/needs.js'
-import { hasBuiltInDriver, hasDriver, neededDriver } from './fixtures/driver.js'
+import { hasBuiltInDriver } from './fixtures/driver.js'
 import type { App } from './fixtures/mounted-app.js'
 import { MountedCluster } from './fixtures/mounted-cluster.js'
 
@@ -15,12 +14,10 @@ let cluster: MountedCluster
 const inApp = <Result, Input>(code: (app: App, input: Input) => Result, input?: Input) =>
   cluster.run('n1', code, input)
 const command = (...words: string[]) => clustor([...words, '--endpoints', cluster.endpoint('n1')])
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+const test = ava.serial
 
 ava.before(async () => {
   cluster = new MountedCluster(await MountedCluster.prepare({ names: ['n1'] }))
-  if (!hasDriver) return
   // Only a node with that listener has metrics.
   cluster.configure('n1', { adminListen: '127.0.0.1:0' })
   await cluster.startNode('n1')

@@ -12,7 +12,6 @@ import { TestCluster, until } from '../../src/testing.js'
 import { SmallDisk } from '../cluster/small-disk.js'
 import { optionalInCi, testNeeding } from '../support/needs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { neededDriver } from './fixtures/driver.js'
 import { rounds, rowCount } from './fixtures/rounds.js'
 import { imageOptions, mayMount, mount } from './fixtures/volumes.js'
 
@@ -21,7 +20,7 @@ const env = { ...process.env, LD_PRELOAD: '' }
 const options = { machines: { rounds }, requestTimeoutMs: 60_000 }
 
 const diskTest = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(`root and a loop device, and ${neededDriver}`, mayMount, title, body, test.serial)
+  testNeeding('root and a loop device', mayMount, title, body, test.serial)
 const slowTest = optionalInCi('it restarts three nodes four times', diskTest)
 
 async function assertIdentical(t: ExecutionContext, cluster: TestCluster): Promise<void> {

@@ -8,12 +8,10 @@ import ava from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import { clustor, environmentOf, untilOutput } from '../cluster/command.js'
-import { testNeeding } from '../support/needs.js'
-import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect } from './fixtures/driver.js'
 import { MountedCluster, registerUrl } from './fixtures/mounted-cluster.js'
 
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+const test = ava.serial
 
 const opening = `import { connect } from '${new URL('fixtures/driver.js', import.meta.url).href}'
   const db = connect('app.db')\n`

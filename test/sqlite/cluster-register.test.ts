@@ -13,18 +13,15 @@ import {
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import ava from 'ava'
-import type { ExecutionContext } from 'ava'
 import { parse } from 'smol-toml'
 
 import { Client } from '../../src/client.js'
 import { until } from '../../src/testing.js'
 import { clustor } from '../cluster/command.js'
-import { testNeeding } from '../support/needs.js'
-import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect } from './fixtures/driver.js'
 import { MountedCluster, registerUrl } from './fixtures/mounted-cluster.js'
 
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+const test = ava.serial
 
 const driver = new URL('fixtures/driver.js', import.meta.url).href
 

@@ -16,12 +16,11 @@ import { shop as certifiedShop } from '../cluster/certified-shop.js'
 import { startCommand } from '../cluster/command.js'
 import { runInProcess } from '../cluster/in-process-command.js'
 import { testNeeding } from '../support/needs.js'
-import { connect, hasBuiltInDriver, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect, hasBuiltInDriver } from './fixtures/driver.js'
 import { TestStream } from './fixtures/hrana.js'
 import { newDirectory } from './fixtures/notes.js'
 
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+const test = ava.serial
 
 const closed = defineDatabase({ connect })
 const readable = defineDatabase({ connect, grants: { observerReads: true } })

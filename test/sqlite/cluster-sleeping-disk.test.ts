@@ -1,7 +1,6 @@
 /** Trimmed logs on a file system with real holes. sleeping-disk.test.ts has the rest. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import type { ExecutionContext } from 'ava'
 
 import { KeyRing, Node } from '../../src/index.js'
 import { defineDatabase } from '../../src/sqlite.js'
@@ -9,11 +8,9 @@ import { until } from '../../src/testing.js'
 import { withDirectory } from '../cluster/command.js'
 import { SmallDisk } from '../cluster/small-disk.js'
 import { mountingTest } from '../support/mounting.js'
-import { testNeeding } from '../support/needs.js'
-import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect } from './fixtures/driver.js'
 
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, mountingTest)
+const test = mountingTest
 
 const patiently = { timeoutMs: 120_000 }
 /** Their headrooms would take more than the reserve. */

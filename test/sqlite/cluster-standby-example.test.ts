@@ -12,8 +12,7 @@ import { testNeeding } from '../support/needs.js'
 import { MountedCluster, registerUrl } from './fixtures/mounted-cluster.js'
 
 const example = fileURLToPath(new URL('../../../deploy/standby/', import.meta.url))
-const canRun =
-  Number(process.versions.node.split('.')[0]) >= 24 && spawnSync('haproxy', ['-v']).status === 0
+const canRun = spawnSync('haproxy', ['-v']).status === 0
 const patience = { timeoutMs: 120_000 }
 
 const replaced = (file: string, pairs: Record<string, string>): string =>
@@ -111,7 +110,7 @@ const textsOf = (entries: unknown) => [
 ]
 
 testNeeding(
-  'Node.js 24 and HAProxy',
+  'HAProxy',
   canRun,
   'the example serves through a kill and a deployment, and its backup has every entry',
   async (t) => {

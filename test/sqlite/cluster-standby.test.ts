@@ -5,12 +5,9 @@ import type { ExecutionContext } from 'ava'
 
 import { until } from '../../src/testing.js'
 import { clustor, untilOutput } from '../cluster/command.js'
-import { testNeeding } from '../support/needs.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { MountedCluster } from './fixtures/mounted-cluster.js'
 
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+const test = ava.serial
 
 const opening = `import { connect } from '${new URL('fixtures/driver.js', import.meta.url).href}'
   const db = connect('app.db')\n`

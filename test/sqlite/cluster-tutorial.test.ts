@@ -2,6 +2,7 @@ import { execFile } from 'node:child_process'
 import { cpSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { promisify } from 'node:util'
+import test from 'ava'
 import type { ExecutionContext } from 'ava'
 import { freeAddresses } from '../../src/testing/loopback.js'
 import { blocksOf, isOutput } from '../docs/blocks.js'
@@ -11,7 +12,6 @@ import { testNeeding } from '../support/needs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 const execute = promisify(execFile)
-const isNode24 = Number.parseInt(process.versions.node) >= 24
 
 /** Runs a shell script as a user would: with the test's Node.js, and without what npm tells the scripts of this checkout. */
 async function shell(script: string, cwd: string): Promise<string> {
@@ -60,8 +60,8 @@ function patternOf(shown: string): RegExp {
 }
 
 testNeeding(
-  `Node.js 24, ${asUser.needs}`,
-  isNode24 && asUser.isPossible,
+  asUser.needs,
+  asUser.isPossible,
   "from the tarball, the README's commands work, and the tutorial prints what its page shows",
   async (t) => {
     const timeoutMs = 4 * 60_000
@@ -91,7 +91,7 @@ testNeeding(
   },
 )
 
-testNeeding('Node.js 24', isNode24, "the README's database books a seat once", async (t) => {
+test("the README's database books a seat once", async (t) => {
   const cwd = temporaryDirectory(t)
   const [address = ''] = await freeAddresses(1)
   const example =
@@ -104,7 +104,7 @@ testNeeding('Node.js 24', isNode24, "the README's database books a seat once", a
   t.is(await shell('node seats.mjs', cwd), 'already taken')
 })
 
-testNeeding('Node.js 24', isNode24, "the README's log reads what it has appended", async (t) => {
+test("the README's log reads what it has appended", async (t) => {
   const cwd = temporaryDirectory(t)
   const example = blocksOf('README.md').find(({ text }) => text.includes('DurableLog'))?.text ?? ''
   writeFileSync(path.join(cwd, 'log.mjs'), example)

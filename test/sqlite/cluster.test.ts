@@ -1,21 +1,18 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import ava from 'ava'
-import type { ExecutionContext } from 'ava'
 
 import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { defineMachine, listBackup, Node, restoreCluster } from '../../src/index.js'
 import type { Replica } from '../../src/replica/replica.js'
 import { sqlite } from '../../src/sqlite.js'
 import { until } from '../../src/testing.js'
-import { testNeeding } from '../support/needs.js'
 import { told } from '../support/told.js'
 import { ballastBytes, databaseIn, patiently, start } from './fixtures/cluster.js'
-import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect } from './fixtures/driver.js'
 import { shop } from './fixtures/shop.js'
 
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+const test = ava.serial
 
 test('a snapshot copies nothing, and a replica that has lost its database gets a copy', async (t) => {
   const { cluster, on, handle, compact } = await start(t)

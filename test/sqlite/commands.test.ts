@@ -1,6 +1,7 @@
 import { cpSync, mkdtempSync, rmSync, statSync, truncateSync } from 'node:fs'
 import path from 'node:path'
 import { Readable } from 'node:stream'
+import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
@@ -11,12 +12,8 @@ import { sqlite } from '../../src/sqlite.js'
 import type { SqliteConnection } from '../../src/sqlite.js'
 import { checkMachine } from '../../src/testing.js'
 import { loneReplica } from '../machine/fixtures/replica.js'
-import { testNeeding } from '../support/needs.js'
-import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect } from './fixtures/driver.js'
 import { defineShop, shop } from './fixtures/shop.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body)
 
 function newDirectory(t: ExecutionContext): string {
   const directory = mkdtempSync(path.join(diskTmpdir(), 'clustor-sqlite-'))

@@ -1,5 +1,5 @@
 /** What a statement has done, and what it has left open, comes from SQLite and not from its text. */
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import type { ExecutionContext } from 'ava'
 
 import { defineDatabase, sqlClient } from '../../src/sqlite.js'
@@ -7,20 +7,12 @@ import type { SqlClient, SqliteConnection } from '../../src/sqlite.js'
 import { TestCluster } from '../../src/testing.js'
 import { connectSimulated } from '../sim/world/runtime/sqlite.js'
 import { testNeeding } from '../support/needs.js'
-import { hasBuiltInDriver, hasDriver, neededDriver } from './fixtures/driver.js'
+import { hasBuiltInDriver } from './fixtures/driver.js'
 
 type Body = (t: ExecutionContext) => Promise<void>
 
-const test = (title: string, body: Body): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 const functionTest = (title: string, body: Body): void =>
-  testNeeding(
-    'node:sqlite, whose functions may run SQL',
-    hasBuiltInDriver,
-    title,
-    body,
-    virtualTest,
-  )
+  testNeeding('node:sqlite, whose functions may run SQL', hasBuiltInDriver, title, body, test)
 
 const series = (count: number) =>
   `WITH s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s LIMIT ${count})`

@@ -1,5 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
+import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import { pinState } from '../../src/apply/pinned-state.js'
@@ -9,13 +10,9 @@ import { streamedSnapshot } from '../../src/snapshot/streamed-snapshot.js'
 import { defineMachine } from '../../src/index.js'
 import { sqlite } from '../../src/sqlite.js'
 import { loneReplica } from '../machine/fixtures/replica.js'
-import { testNeeding } from '../support/needs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect } from './fixtures/driver.js'
 import { shop } from './fixtures/shop.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body)
 
 function open(t: ExecutionContext, directory = temporaryDirectory(t)) {
   const replica = loneReplica(shop, directory)

@@ -1,16 +1,10 @@
 /** `sqlClient`. test/libraries compares it with libSQL's client, and runs the libraries on it. */
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { ExecutionContext } from 'ava'
 
 import { sqlClient } from '../../src/sqlite.js'
 import type { SqlClient } from '../../src/sqlite.js'
-import { testNeeding } from '../support/needs.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { sqlCluster } from './fixtures/sql-cluster.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 const insert = (v: string) => ({ sql: 'INSERT INTO a (v) VALUES (?)', args: [v] })
 const valuesOf = async (client: SqlClient): Promise<unknown[]> =>

@@ -1,5 +1,5 @@
 /** Plain SQLite is the specification of a library's connection. `SQL_SEEDS=1-2000` runs those seeds. */
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import { readFileSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
 import type { ExecutionContext } from 'ava'
@@ -10,20 +10,15 @@ import { defineDatabase, libsql, sqlClient } from '../../src/sqlite.js'
 import { TestCluster } from '../../src/testing.js'
 import type { TestClusterOptions } from '../../src/testing.js'
 import { connectSimulated, interruptSql } from '../sim/world/runtime/sqlite.js'
-import { testNeeding } from '../support/needs.js'
 import { CallMaker, listStatistics, schemaOf, withFunctions } from './differential/calls.js'
 import type { Call } from './differential/calls.js'
 import { differences } from './differential/differences.js'
 import { largeCalls } from './differential/large-calls.js'
 import { ClientSubject, HranaSubject, PlainSubject } from './differential/subjects.js'
 import type { Subject } from './differential/subjects.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { newKeys, smallCaches } from './fixtures/large-rows.js'
 
 type Handle = Parameters<typeof sqlClient>[0]
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 const [firstSeed = 1, lastSeed = firstSeed] = (process.env['SQL_SEEDS'] ?? '1-16')
   .split('-')

@@ -1,4 +1,4 @@
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import { rmSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
@@ -9,13 +9,8 @@ import { defineDatabase } from '../../src/sqlite.js'
 import type { SqlDatabase } from '../../src/sqlite.js'
 import { TestCluster, until } from '../../src/testing.js'
 import { connectSimulated } from '../sim/world/runtime/sqlite.js'
-import { testNeeding } from '../support/needs.js'
 import { over, toldAs } from '../support/told.js'
 import { untilAccepted } from '../support/until-accepted.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 const partition = 'default'
 const patiently = { timeoutMs: 120_000 }

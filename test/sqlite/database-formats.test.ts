@@ -12,14 +12,9 @@ import { TestCluster, until } from '../../src/testing.js'
 import type { TestClusterOptions } from '../../src/testing.js'
 import { connectSimulated } from '../sim/world/runtime/sqlite.js'
 import { currentWorld } from '../sim/world/runtime/world.js'
-import { test as virtualTest } from '../sim/world/virtual-test.js'
-import { testNeeding } from '../support/needs.js'
+import { test } from '../sim/world/virtual-test.js'
 import { over, told } from '../support/told.js'
 import { machineOn } from './fixtures/alter.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 let isDiskFullFor = (_file: string): boolean => false
 

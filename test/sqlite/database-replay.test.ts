@@ -1,18 +1,15 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { buffer } from 'node:stream/consumers'
+import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import { asIndex } from '../../src/base/ids.js'
 import type { TypedMachine } from '../../src/machine/runtime/typed-machine.js'
 import { defineDatabase } from '../../src/sqlite.js'
 import { loneReplica } from '../machine/fixtures/replica.js'
-import { testNeeding } from '../support/needs.js'
-import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect } from './fixtures/driver.js'
 import { newDirectory } from './fixtures/notes.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body)
 
 function open(
   t: ExecutionContext,

@@ -1,6 +1,7 @@
 /** A replay of logged statements stores the values that the leader has stored. */
 import { Readable } from 'node:stream'
 
+import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import { asIndex } from '../../src/base/ids.js'
@@ -9,12 +10,8 @@ import { encodeCommand } from '../../src/machine/entries/entries.js'
 import type { TypedMachine } from '../../src/machine/runtime/typed-machine.js'
 import { defineDatabase } from '../../src/sqlite.js'
 import { loneReplica } from '../machine/fixtures/replica.js'
-import { testNeeding } from '../support/needs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { connect, connectWithoutAddon, hasDriver, neededDriver } from './fixtures/driver.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body)
+import { connect, connectWithoutAddon } from './fixtures/driver.js'
 
 const schema = `
   CREATE TABLE items (id INTEGER PRIMARY KEY, v, at DEFAULT CURRENT_TIMESTAMP, last DEFAULT (last_insert_rowid()));

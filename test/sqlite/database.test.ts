@@ -1,6 +1,6 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import type { ExecutionContext } from 'ava'
+import test from 'ava'
 import { z } from 'zod'
 
 import { encodeTask } from '../../src/database/tasks/task-entry.js'
@@ -10,14 +10,10 @@ import { TypedMachine } from '../../src/machine/runtime/typed-machine.js'
 import { defineDatabase } from '../../src/sqlite.js'
 import type { SqlDatabase } from '../../src/sqlite.js'
 import { checkMachine } from '../../src/testing.js'
-import { testNeeding } from '../support/needs.js'
-import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect } from './fixtures/driver.js'
 import { openDatabase as open, testOnBothLogs, testOnStatements } from './fixtures/lone-database.js'
 import { defineNotes, init, newDirectory, notes, texts } from './fixtures/notes.js'
 import { shop } from './fixtures/shop.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body)
 
 const withCommand = (run: (db: SqlDatabase) => unknown) =>
   defineDatabase({

@@ -23,6 +23,31 @@ for (const freeCount of [100, 20]) {
   })
 }
 
+test('a call does not wait if every open tenant has a watch', async (t) => {
+  currentWorld()!.current.machine.descriptorsMax = 1_024
+  const { node } = await openLone(t, { machines, sleepAfterMs: 1_000 })
+  await node.ready()
+  const names = ['first', 'second', 'third']
+  for (const partition of names) await node.cluster.createPartition({ partition, machine: 'store' })
+  await pause(10_000)
+  t.is(node.status().sleepingCount, names.length)
+  while (readdirSync('/proc/self/fd').length < 1_024 - 30) openSync('/tmp/own', 'w')
+  const ending = new AbortController()
+  const watches: Promise<unknown>[] = []
+
+  for (const name of names) {
+    const store = node.keyValue(name)
+    await store.put('key', 'value', { timeoutMs: 1_000 })
+    const changes = store.watch({ prefix: '' }, { signal: ending.signal })
+    watches.push(changes[Symbol.asyncIterator]().next())
+    await pause(10)
+  }
+
+  t.is(node.status().sleepingCount, 0)
+  ending.abort()
+  await Promise.allSettled(watches)
+})
+
 test('a start opens no more tenants at once than fit', async (t) => {
   const options = { machines, sleepAfterMs: 3_600_000 }
   const { node: roomy } = await openLone(t, options)

@@ -1,5 +1,5 @@
 /** Full disks under the partitions whose logs carry no pages. disk-budget.test.ts has the databases with page logs. */
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
@@ -11,12 +11,7 @@ import { defineDatabase, sqlClient, sqlite } from '../../src/sqlite.js'
 import { TestCluster } from '../../src/testing.js'
 import type { TestClusterOptions } from '../../src/testing.js'
 import { connectSimulated } from '../sim/world/runtime/sqlite.js'
-import { testNeeding } from '../support/needs.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { mountDisks } from './fixtures/small-disks.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 const mebibyte = 2 ** 20
 const partition = 'default'

@@ -1,4 +1,4 @@
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
@@ -8,15 +8,10 @@ import { defineDatabase, sqlClient } from '../../src/sqlite.js'
 import { TestCluster } from '../../src/testing.js'
 import type { TestClusterOptions } from '../../src/testing.js'
 import { connectSimulated } from '../sim/world/runtime/sqlite.js'
-import { testNeeding } from '../support/needs.js'
 import { databaseOf } from '../../src/database/runtime/database.js'
 import { machineOn } from './fixtures/alter.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { pageCluster, partition } from './fixtures/page-cluster.js'
 import { mountDisks } from './fixtures/small-disks.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 const mebibyte = 2 ** 20
 const alone = { names: ['n1'] }

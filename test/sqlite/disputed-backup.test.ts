@@ -1,4 +1,4 @@
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import { readdirSync, writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
@@ -7,13 +7,9 @@ import { listBackup, Node, restoreCluster } from '../../src/index.js'
 import { defineDatabase } from '../../src/sqlite.js'
 import { TestCluster, until } from '../../src/testing.js'
 import { connectSimulated } from '../sim/world/runtime/sqlite.js'
-import { testNeeding } from '../support/needs.js'
 import { untilAccepted } from '../support/until-accepted.js'
 import { alterDatabase, machineOn } from './fixtures/alter.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 const partition = 'default'
 const backupTo = '/backup'
 

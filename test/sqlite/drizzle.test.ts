@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto'
+import test from 'ava'
 import type Database from 'better-sqlite3'
 import { eq, relations } from 'drizzle-orm'
 import { drizzle } from 'drizzle-orm/better-sqlite3'
@@ -7,8 +8,7 @@ import { integer, sqliteTable, text } from 'drizzle-orm/sqlite-core'
 import { defineMachine } from '../../src/index.js'
 import { defineDatabase, sqlite } from '../../src/sqlite.js'
 import { checkMachine } from '../../src/testing.js'
-import { testNeeding } from '../support/needs.js'
-import { connect as connectEither, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect as connectEither } from './fixtures/driver.js'
 
 /** `db` has the same methods with either driver. */
 const connect = connectEither as (path: string) => Database.Database
@@ -31,51 +31,46 @@ const sql = `
   CREATE TABLE users (id INTEGER PRIMARY KEY, name TEXT NOT NULL);--> statement-breakpoint
   CREATE TABLE posts (id TEXT PRIMARY KEY, author INTEGER NOT NULL REFERENCES users, at INTEGER NOT NULL)`
 
-testNeeding(
-  neededDriver,
-  hasDriver,
-  'Drizzle joins, relates, returns and nests transactions',
-  async (t) => {
-    const blog = defineDatabase({
-      connect,
-      migrations: [{ name: 'init', sql }],
-      commands: {
-        join: (db, name: string) =>
-          drizzle({ client: db }).transaction((outer) => {
-            const { id } = outer.insert(users).values({ name }).returning().get()
-            t.throws(() =>
-              outer.transaction((inner) => {
-                inner.delete(users).run()
-                inner.rollback()
-              }),
-            )
-            return outer.insert(posts).values({ author: id, at: new Date() }).returning().get()
-          }),
-      },
-      queries: {
-        joined: (db) =>
-          drizzle({ client: db })
-            .select()
-            .from(posts)
-            .innerJoin(users, eq(users.id, posts.author))
-            .all(),
-        related: (db) =>
-          drizzle({ client: db, schema })
-            .query.users.findFirst({ with: { posts: true } })
-            .sync(),
-      },
-    })
+test('Drizzle joins, relates, returns and nests transactions', async (t) => {
+  const blog = defineDatabase({
+    connect,
+    migrations: [{ name: 'init', sql }],
+    commands: {
+      join: (db, name: string) =>
+        drizzle({ client: db }).transaction((outer) => {
+          const { id } = outer.insert(users).values({ name }).returning().get()
+          t.throws(() =>
+            outer.transaction((inner) => {
+              inner.delete(users).run()
+              inner.rollback()
+            }),
+          )
+          return outer.insert(posts).values({ author: id, at: new Date() }).returning().get()
+        }),
+    },
+    queries: {
+      joined: (db) =>
+        drizzle({ client: db })
+          .select()
+          .from(posts)
+          .innerJoin(users, eq(users.id, posts.author))
+          .all(),
+      related: (db) =>
+        drizzle({ client: db, schema })
+          .query.users.findFirst({ with: { posts: true } })
+          .sync(),
+    },
+  })
 
-    await checkMachine(blog, async ({ commands, queries }) => {
-      const post: { id: string; at: Date } = await commands.join('a')
+  await checkMachine(blog, async ({ commands, queries }) => {
+    const post: { id: string; at: Date } = await commands.join('a')
 
-      t.deepEqual(await queries.joined(), [{ users: { id: 1, name: 'a' }, posts: post }])
-      t.deepEqual((await queries.related())?.posts, [post])
-    })
-  },
-)
+    t.deepEqual(await queries.joined(), [{ users: { id: 1, name: 'a' }, posts: post }])
+    t.deepEqual((await queries.related())?.posts, [post])
+  })
+})
 
-testNeeding(neededDriver, hasDriver, 'a state machine gets the same db', async (t) => {
+test('a state machine gets the same db', async (t) => {
   const machine = defineMachine({
     storage: sqlite(connect),
     initial: (db) => db.exec(sql),

@@ -1,4 +1,5 @@
 import { buffer } from 'node:stream/consumers'
+import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import { asIndex } from '../../src/base/ids.js'
@@ -7,13 +8,9 @@ import { outcomeOf } from '../../src/sqlite/driver/sql-errors.js'
 import type { TypedMachine } from '../../src/machine/runtime/typed-machine.js'
 import type { SqliteConnection } from '../../src/sqlite.js'
 import { loneReplica } from '../machine/fixtures/replica.js'
-import { testNeeding } from '../support/needs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect } from './fixtures/driver.js'
 import { defineShop, shop } from './fixtures/shop.js'
-
-const test = (title: string, body: (t: ExecutionContext) => void | Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body)
 
 function open(t: ExecutionContext, definition = shop) {
   const replica = loneReplica(definition, temporaryDirectory(t))

@@ -1,16 +1,10 @@
-import { test as virtualTest } from '../sim/world/virtual-test.js'
-import type { ExecutionContext } from 'ava'
+import { test } from '../sim/world/virtual-test.js'
 
 import { Connection } from '../../src/database/sessions/connection.js'
 import { partitionOfHandle } from '../../src/database/sessions/handle-arguments.js'
 import { RemoteDatabase } from '../../src/database/sessions/remote-database.js'
 import type { SqlPartition, StatementsRequest } from '../../src/machine/entries/sql-partition.js'
-import { testNeeding } from '../support/needs.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { pageCluster } from './fixtures/page-cluster.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 const insert = "INSERT INTO a (v) VALUES ('x')"
 

@@ -4,14 +4,10 @@ import ava from 'ava'
 
 import { TestCluster } from '../../src/testing.js'
 import { runInProcess } from '../cluster/in-process-command.js'
-import { testNeeding } from '../support/needs.js'
 import { toldAs } from '../support/told.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { newDirectory, notes, texts } from './fixtures/notes.js'
 
-testNeeding(
-  neededDriver,
-  hasDriver,
+ava.serial(
   "an export or another partition's file that is copied over state.db is named, and its removal helps",
   async (t) => {
     await using cluster = await TestCluster.start({ names: ['n1'], machines: { notes } })
@@ -43,5 +39,4 @@ testNeeding(
     const { queries } = await (await cluster.open('n1')).replicate('default', notes)
     t.deepEqual(await queries.column(texts), ['own'])
   },
-  ava.serial,
 )

@@ -6,8 +6,7 @@ import ava from 'ava'
 
 import { defineDatabase, sqlClient } from '../../src/sqlite.js'
 import { TestCluster } from '../../src/testing.js'
-import { testNeeding } from '../support/needs.js'
-import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect } from './fixtures/driver.js'
 
 const app = defineDatabase({
   connect(file) {
@@ -25,9 +24,7 @@ const numbers = (count: number): string =>
   `WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s LIMIT ${count})`
 const everything = "SELECT id || ' ' || at || ' ' || quote(v) FROM t ORDER BY rowid"
 
-testNeeding(
-  neededDriver,
-  hasDriver,
+ava.serial(
   'a lone node with a plain file replays writes that use a clock or random values',
   async (t) => {
     await using cluster = await TestCluster.start({
@@ -58,5 +55,4 @@ testNeeding(
 
     t.deepEqual(await replayed.queries.column(everything), acknowledged)
   },
-  ava.serial,
 )

@@ -5,6 +5,8 @@ import { syncBuiltinESMExports } from 'node:module'
 import path from 'node:path'
 import { Readable } from 'node:stream'
 
+import test from 'ava'
+
 import { diskTmpdir } from '../../src/os/disk-tmpdir.js'
 import { asIndex } from '../../src/base/ids.js'
 import { syncState } from '../../src/index.js'
@@ -14,8 +16,7 @@ import { decodeReply } from '../../src/machine/codec/replies.js'
 import { TypedMachine } from '../../src/machine/runtime/typed-machine.js'
 import type { SqliteConnection } from '../../src/sqlite.js'
 import { loneReplica } from '../machine/fixtures/replica.js'
-import { testNeeding } from '../support/needs.js'
-import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect } from './fixtures/driver.js'
 import { defineShop, shop } from './fixtures/shop.js'
 
 const at = (index: number) => ({ index: asIndex(index), signal: new AbortController().signal })
@@ -52,7 +53,7 @@ function watchWrites(step: () => void) {
 
 const title =
   'a kill while creating, applying, syncing, copying or restoring leaves a state of one index'
-testNeeding(neededDriver, hasDriver, title, async (t) => {
+test(title, async (t) => {
   const root = fs.mkdtempSync(path.join(diskTmpdir(), 'clustor-sqlite-'))
   t.teardown(() => fs.rmSync(root, { recursive: true, force: true }))
   const newDirectory = (): string => fs.mkdtempSync(path.join(root, 'replica-'))

@@ -1,5 +1,5 @@
 /** Faults of a leader whose log carries pages. */
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
@@ -12,14 +12,9 @@ import { until } from '../../src/testing.js'
 import type { TestClusterOptions } from '../../src/testing.js'
 import type { SimulatedProcess } from '../sim/world/runtime/process.js'
 import { currentWorld } from '../sim/world/runtime/world.js'
-import { testNeeding } from '../support/needs.js'
 import { untilAccepted } from '../support/until-accepted.js'
 import { machineOn } from './fixtures/alter.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { ledger, pageCluster, partition } from './fixtures/page-cluster.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 const busy = { code: 'SQLITE_BUSY' }
 

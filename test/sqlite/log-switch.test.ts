@@ -1,20 +1,14 @@
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { ExecutionContext } from 'ava'
 
 import type { MigrationTask } from '../../src/database/migrations/migration.js'
 import { tryMigration } from '../../src/database/tasks/tasks.js'
 import { sqlClient } from '../../src/sqlite.js'
 import type { SqlDatabase } from '../../src/sqlite.js'
 import { until } from '../../src/testing.js'
-import { testNeeding } from '../support/needs.js'
 import { untilAccepted } from '../support/until-accepted.js'
 import { alterDatabase, machineOn } from './fixtures/alter.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { pageCluster } from './fixtures/page-cluster.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 const plain = { databaseFormat: 'wal' } as const
 const paged = { databaseFormat: 'auto' } as const

@@ -9,14 +9,12 @@ import { defineDatabase } from '../../src/sqlite.js'
 import { TestCluster, until } from '../../src/testing.js'
 import type { TestClusterOptions } from '../../src/testing.js'
 import { runInProcess } from '../cluster/in-process-command.js'
-import { testNeeding } from '../support/needs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { told } from '../support/told.js'
 import { databaseIn, patiently } from './fixtures/cluster.js'
-import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect } from './fixtures/driver.js'
 
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+const test = ava.serial
 
 const pageBytes = 4096
 const rowCount = 600

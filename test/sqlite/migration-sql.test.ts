@@ -1,3 +1,4 @@
+import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import { decodeReply } from '../../src/machine/codec/replies.js'
@@ -6,14 +7,10 @@ import { defineDatabase } from '../../src/sqlite.js'
 import type { ReadonlySqlDatabase } from '../../src/sqlite.js'
 import { checkMachine } from '../../src/testing.js'
 import { folderWith } from '../machine/fixtures/migration-folder.js'
-import { testNeeding } from '../support/needs.js'
-import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect } from './fixtures/driver.js'
 import { openDatabase, testOnBothLogs, testOnStatements } from './fixtures/lone-database.js'
 import type { WithRules } from './fixtures/lone-database.js'
 import { defineNotes, newDirectory } from './fixtures/notes.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body)
 
 const library = (key = ''): string => `
   CREATE TABLE authors (id INTEGER PRIMARY KEY);

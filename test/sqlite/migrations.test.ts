@@ -1,3 +1,4 @@
+import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import { asIndex, asTerm } from '../../src/base/ids.js'
@@ -10,13 +11,9 @@ import { sqlite } from '../../src/sqlite.js'
 import type { ReadonlySqlDatabase, SqlDatabase } from '../../src/sqlite.js'
 import { checkMachine } from '../../src/testing.js'
 import { loneReplica } from '../machine/fixtures/replica.js'
-import { testNeeding } from '../support/needs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect } from './fixtures/driver.js'
 import { shop } from './fixtures/shop.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body)
 
 const withLines = (action: string): string => `
   CREATE TABLE lines (parent DEFAULT NULL REFERENCES orders ON DELETE ${action});

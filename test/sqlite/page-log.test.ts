@@ -1,15 +1,9 @@
-import { test as virtualTest } from '../sim/world/virtual-test.js'
-import type { ExecutionContext } from 'ava'
+import { test } from '../sim/world/virtual-test.js'
 
 import { describeEntry } from '../../src/database/describe-entry.js'
 import { sqlClient } from '../../src/sqlite.js'
 import type { TestCluster } from '../../src/testing.js'
-import { testNeeding } from '../support/needs.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { pageCluster, partition } from './fixtures/page-cluster.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 const series = (count: number) =>
   `WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s LIMIT ${count})`

@@ -1,18 +1,12 @@
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { ExecutionContext } from 'ava'
 
 import { sqlClient } from '../../src/sqlite.js'
 import type { SqlClient } from '../../src/sqlite.js'
-import { testNeeding } from '../support/needs.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { handOver } from '../../src/node/common/hand-over.js'
 import type { Replica } from '../../src/replica/replica.js'
 import { remotePartitionOf, TestStream } from './fixtures/hrana.js'
 import { pageCluster, partition } from './fixtures/page-cluster.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 const insert = 'INSERT INTO a (v) VALUES (1)'
 const lostBecause = (message: RegExp) => ({ code: 'SQLITE_BUSY', message })

@@ -4,13 +4,11 @@ import type { ExecutionContext } from 'ava'
 
 import { defineDatabase } from '../../src/sqlite.js'
 import { loneReplica } from '../machine/fixtures/replica.js'
-import { testNeeding } from '../support/needs.js'
-import { connectWithStat4, hasStat4, neededForStat4 } from './fixtures/driver.js'
+import { connectWithStat4 } from './fixtures/driver.js'
 import { newDirectory } from './fixtures/notes.js'
 import { numbers } from './fixtures/slow-sql.js'
 
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededForStat4, hasStat4, title, body, ava.serial)
+const test = ava.serial
 
 const app = defineDatabase({
   connect: connectWithStat4,

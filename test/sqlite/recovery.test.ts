@@ -1,20 +1,17 @@
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import ava from 'ava'
-import type { ExecutionContext } from 'ava'
 
 import { defineMachine, forceRecovery, Node } from '../../src/index.js'
 import { sqlite } from '../../src/sqlite.js'
 import { until } from '../../src/testing.js'
 import { clustor } from '../cluster/command.js'
-import { testNeeding } from '../support/needs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { patiently, start } from './fixtures/cluster.js'
-import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect } from './fixtures/driver.js'
 import { shop } from './fixtures/shop.js'
 
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+const test = ava.serial
 
 const small = { segmentBytes: 64 * 1024, payloadBytesMax: 16 * 1024, logKeepBytes: 0 }
 const paddedSelect = `SELECT 1 ${' '.repeat(4_000)}`

@@ -7,6 +7,7 @@ import test from 'ava'
 import { readApplicationFile } from '../../src/cli/config-file.js'
 import { isTool, roleOf, scriptOf, takenVariable } from '../../src/cli/register/process-role.js'
 import { describeHolder } from '../../src/cli/register/start-lock.js'
+import { splitApplicationSettings } from '../../src/config/application.js'
 import { fileLayer } from '../../src/config/config-layers.js'
 import { resolveNodeConfig } from '../../src/config/node-config.js'
 
@@ -85,4 +86,14 @@ test('the holder of a start lock is described with the time that it has left', (
   t.is(describeHolder(value, 0), 'n1 (host pid 7) for at most 91 s more')
   t.is(describeHolder(value, 100_000), 'n1 (host pid 7), whose time is up')
   t.is(describeHolder('host pid 7', 0), 'host pid 7')
+})
+
+test('migratorTakesOver is a flag, and needs standby', (t) => {
+  const read = (settings: Record<string, unknown>): boolean =>
+    splitApplicationSettings(settings, () => 'clustor.toml').application.migratorTakesOver
+
+  t.false(read({ standby: true }))
+  t.true(read({ standby: true, migratorTakesOver: true }))
+  t.throws(() => read({ migratorTakesOver: true }), { message: /needs standby = true/ })
+  t.throws(() => read({ standby: true, migratorTakesOver: 'yes' }), { message: /true or false/ })
 })

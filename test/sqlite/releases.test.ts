@@ -19,8 +19,6 @@ import {
 } from '../releases/scenarios/stopped-database.js'
 import { sqliteScenario } from '../releases/scenarios/storages.js'
 import { restoredTenantsScenario, tenantsScenario } from '../releases/scenarios/tenants.js'
-import { testNeeding } from '../support/needs.js'
-import { hasDriver, hasStat4, neededDriver, neededForStat4 } from './fixtures/driver.js'
 
 for (const scenario of [
   sqliteScenario,
@@ -31,14 +29,10 @@ for (const scenario of [
   tenantsScenario,
   restoredTenantsScenario,
 ]) {
-  declareScenario(scenario, (title, run) =>
-    testNeeding(neededDriver, hasDriver, title, run, test.serial),
-  )
+  declareScenario(scenario, (title, run) => test.serial(title, run))
 }
 
-testNeeding(
-  neededForStat4,
-  hasStat4,
+test.serial(
   'a database that a5b59fdd has stopped with a deletion of expired rows starts again',
   async (t) => {
     const { site } = await openFixture(t, 'a5b59fdd', stoppedDatabaseName)
@@ -51,7 +45,6 @@ testNeeding(
       t.is(await sessions.count(), 50)
     })
   },
-  test.serial,
 )
 
 for (const [release, lastRun, habits] of [
@@ -60,46 +53,40 @@ for (const [release, lastRun, habits] of [
   ['2632e5ac', '2632e5ac', currentHabits],
 ] as const) {
   const title = `a database of ${release} that last ran on ${lastRun} answers libraries as it did then, and a later one as today`
-  testNeeding(
-    neededDriver,
-    hasDriver,
-    title,
-    async (t) => {
-      const { site } = await openFixture(t, release, databaseScenario.name)
-      if (lastRun !== release) {
-        const recorded = readFileSync(fixturePath(lastRun, 'unfinalized-incidents.json'))
-        // n1 must learn it from its peers, like a node that has lost its disk.
-        for (const node of ['n2', 'n3'])
-          writeFileSync(site.path('data', node, 'incidents.json'), recorded)
-      }
-      const shop = await defineDatabaseShop(site)
-      let nodes = await openShopNodes(site, 'data', shop)
-      const close = () => Promise.all(nodes.map((node) => node.close()))
-      const observe = async (partition: string) =>
-        habitsOf(await nodes[0]!.replicate(partition, shop))
-      t.teardown(close)
-      if (lastRun !== release)
-        await until(async () =>
-          (await readIncidents(site.path('data', 'n1'))).some(isUpgradeToPageLogs),
-        )
+  test.serial(title, async (t) => {
+    const { site } = await openFixture(t, release, databaseScenario.name)
+    if (lastRun !== release) {
+      const recorded = readFileSync(fixturePath(lastRun, 'unfinalized-incidents.json'))
+      // n1 must learn it from its peers, like a node that has lost its disk.
+      for (const node of ['n2', 'n3'])
+        writeFileSync(site.path('data', node, 'incidents.json'), recorded)
+    }
+    const shop = await defineDatabaseShop(site)
+    let nodes = await openShopNodes(site, 'data', shop)
+    const close = () => Promise.all(nodes.map((node) => node.close()))
+    const observe = async (partition: string) =>
+      habitsOf(await nodes[0]!.replicate(partition, shop))
+    t.teardown(close)
+    if (lastRun !== release)
+      await until(async () =>
+        (await readIncidents(site.path('data', 'n1'))).some(isUpgradeToPageLogs),
+      )
 
-      // Every statement log checks for orphans.
-      const { readBlob, hasKeysAfterFailure } = habits
-      t.like(await observe('orders'), { readBlob, hasKeysAfterFailure, orphanCount: 0 })
+    // Every statement log checks for orphans.
+    const { readBlob, hasKeysAfterFailure } = habits
+    t.like(await observe('orders'), { readBlob, hasKeysAfterFailure, orphanCount: 0 })
 
-      await until(() => nodes[0]!.cluster.finalizeUpgrade())
-      await close()
-      nodes = await openShopNodes(site, 'data', shop, pagedFormatOf)
-      await until(() => nodes[0]!.partition('orders')?.status().databaseLog?.carries === 'pages', {
-        timeoutMs: 180_000,
-      })
+    await until(() => nodes[0]!.cluster.finalizeUpgrade())
+    await close()
+    nodes = await openShopNodes(site, 'data', shop, pagedFormatOf)
+    await until(() => nodes[0]!.partition('orders')?.status().databaseLog?.carries === 'pages', {
+      timeoutMs: 180_000,
+    })
 
-      t.deepEqual(await observe('orders'), habits)
-      t.like(await observe('later'), {
-        readBlob: currentHabits.readBlob,
-        hasKeysAfterFailure: false,
-      })
-    },
-    test.serial,
-  )
+    t.deepEqual(await observe('orders'), habits)
+    t.like(await observe('later'), {
+      readBlob: currentHabits.readBlob,
+      hasKeysAfterFailure: false,
+    })
+  })
 }

@@ -1,4 +1,4 @@
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
@@ -9,13 +9,8 @@ import { until } from '../../src/testing.js'
 import { runInProcess } from '../cluster/in-process-command.js'
 // It loads the commands, which cannot be read from the real disk in virtual time.
 import '../sim/world/host.js'
-import { testNeeding } from '../support/needs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { pageCluster, partition } from './fixtures/page-cluster.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 async function start(t: ExecutionContext) {
   const backupTo = temporaryDirectory(t)

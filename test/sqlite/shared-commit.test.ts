@@ -1,14 +1,9 @@
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import type { ExecutionContext } from 'ava'
 
 import { defineDatabase, sqlClient } from '../../src/sqlite.js'
 import { TestCluster } from '../../src/testing.js'
 import { connectSimulated } from '../sim/world/runtime/sqlite.js'
-import { testNeeding } from '../support/needs.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 const schema = `
   CREATE TABLE a (id INTEGER PRIMARY KEY, v UNIQUE);

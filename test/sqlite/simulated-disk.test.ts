@@ -3,15 +3,11 @@ import '../sim/world/runtime/install.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 import ava from 'ava'
-import type { ExecutionContext } from 'ava'
 
 import { connectSimulated } from '../sim/world/runtime/sqlite.js'
 import { World } from '../sim/world/runtime/world.js'
-import { testNeeding } from '../support/needs.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+const test = ava.serial
 
 const file = '/machines/a/state.db'
 

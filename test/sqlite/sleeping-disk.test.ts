@@ -1,5 +1,5 @@
 /** docs/reference/disk-space.md, "Sleeping partitions". cluster-sleeping-disk.test.ts has a file system with real holes. */
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import { existsSync, readdirSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
@@ -11,11 +11,6 @@ import { Crowd, quickSleep, three } from '../cluster/crowd.js'
 import { connectSimulated } from '../sim/world/runtime/sqlite.js'
 import { find } from '../sim/world/runtime/syscalls.js'
 import { currentWorld } from '../sim/world/runtime/world.js'
-import { testNeeding } from '../support/needs.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 const bytesMax = 256 * 1024
 const keys = KeyRing.fromBytes({

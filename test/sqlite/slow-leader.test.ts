@@ -1,5 +1,5 @@
 /** docs/explanation/liveness.md: a database applies only what its own disk has stored. */
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
@@ -7,11 +7,6 @@ import { defineDatabase } from '../../src/sqlite.js'
 import { Crowd } from '../cluster/crowd.js'
 import { connectSimulated } from '../sim/world/runtime/sqlite.js'
 import { currentWorld } from '../sim/world/runtime/world.js'
-import { testNeeding } from '../support/needs.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 const shop = defineDatabase({
   connect: connectSimulated,

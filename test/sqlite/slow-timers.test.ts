@@ -1,4 +1,4 @@
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
@@ -8,11 +8,6 @@ import { defineDatabase } from '../../src/sqlite.js'
 import { until } from '../../src/testing.js'
 import { connectSimulated, runSqlFor } from '../sim/world/runtime/sqlite.js'
 import { currentWorld } from '../sim/world/runtime/world.js'
-import { testNeeding } from '../support/needs.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 /** The default of `sqlTimeoutMs`. */
 const limitMs = 60_000

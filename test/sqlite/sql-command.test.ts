@@ -7,12 +7,10 @@ import { checksumOf } from '../../src/database/migrations/migration.js'
 import { until } from '../../src/testing.js'
 import { shop as certifiedShop } from '../cluster/certified-shop.js'
 import { runInProcess } from '../cluster/in-process-command.js'
-import { testNeeding } from '../support/needs.js'
-import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect } from './fixtures/driver.js'
 import { defineNotes, init, newDirectory, texts } from './fixtures/notes.js'
 
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+const test = ava.serial
 
 const notes = defineNotes('', [init, { name: 'more', sql: 'CREATE TABLE more (a)' }])
 const legacy = defineNotes('', [{ name: 'upper', sql: 'UPDATE notes SET text = upper(text)' }])

@@ -1,5 +1,5 @@
 /** Who is active when, in virtual time. `npm run sim:world -- --standby` checks the fence under random faults. */
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
@@ -8,13 +8,11 @@ import { applicationsOf } from '../../src/node/standby/applications.js'
 import { until } from '../../src/testing.js'
 import type { TestClusterOptions } from '../../src/testing.js'
 import { currentWorld } from '../sim/world/runtime/world.js'
-import { SimulatedApplication } from '../sim/world/workload/standby-application.js'
-import { testNeeding } from '../support/needs.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
+import {
+  SimulatedApplication,
+  SimulatedMigrator,
+} from '../sim/world/workload/standby-application.js'
 import { pageCluster, partition } from './fixtures/page-cluster.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 const failoverMs = 5_000
 const staleMs = 1_000
@@ -31,8 +29,8 @@ async function standbyCluster(t: ExecutionContext, options: TestClusterOptions =
   const lab = await pageCluster(t, { ...elections, ...options })
   const { cluster } = lab
   const applications = new Map<string, SimulatedApplication>()
+  const settings = { partition, failoverMs, staleMs, timeoutMs: 15_000 }
   const start = (name: string): void => {
-    const settings = { partition, failoverMs, staleMs, timeoutMs: 15_000 }
     applications.set(name, new SimulatedApplication(cluster.node(name), settings))
   }
   const activeNodes = () =>
@@ -52,6 +50,14 @@ async function standbyCluster(t: ExecutionContext, options: TestClusterOptions =
     statusOn: (name: string) => cluster.node(name).partition(partition)!.status().application!,
     reasonsOn: async (name: string) =>
       (await cluster.node(name).why.reasons()).map(({ code }) => code),
+    /** Replaces the process of a standby with that of a migrator. */
+    startMigrator: async (name: string) => {
+      await cluster.stop(name)
+      applications.delete(name)
+      await cluster.open(name)
+      await lab.on(name)
+      return new SimulatedMigrator(cluster.node(name), settings)
+    },
     reopen: async (name: string) => {
       await cluster.open(name)
       await lab.on(name)
@@ -302,4 +308,66 @@ test('a lone node stays active on a full disk, and takes over from itself at onc
 
   t.true((await durationOf(whenActive)) < 500)
   t.like(statusOn('n1'), { cause: 'restarted', generation: 2 })
+})
+
+test('a migrator takes over before its first write, stays active, and leaves the application to its own node', async (t) => {
+  const lab = await standbyCluster(t)
+  const { cluster, applications, active, activeNodes, whenActive, statusOn, reopen } = lab
+  const [own = ''] = lab.standbys
+  const migration = await lab.startMigrator(own)
+  const old = applications.get(active)!
+
+  await migration.write(null)
+  await old.write('still active')
+  const waitedMs = await durationOf(() => migration.write('migrated'))
+
+  t.true(waitedMs >= staleMs && waitedMs < staleMs + 500, `${waitedMs} ms`)
+  await t.throwsAsync(old.read(), { code: 'ERR_DEPOSED' })
+  await t.throwsAsync(old.write('late'), { code: 'ERR_DEPOSED' })
+  await pause(4 * failoverMs)
+  t.like(statusOn(own), { node: own, generation: 2, cause: 'handover' })
+
+  await migration.migrator.release('stopped', 1_000)
+  await cluster.stop(own)
+  await pause(3 * failoverMs)
+  t.deepEqual(activeNodes(), [])
+  await reopen(own)
+  t.is(await whenActive(), own)
+  const posts = await applications.get(own)!.begin()
+  t.deepEqual(
+    posts.map(({ text }) => text),
+    ['first', 'still active', 'migrated'],
+  )
+  t.true((await durationOf(() => applications.get(own)!.write('new'))) < staleMs / 2)
+})
+
+test('a migrator waits for another, and a standby replaces one that was killed', async (t) => {
+  const { cluster, standbys, active, startMigrator, statusOn, reopen, whenActive } =
+    await standbyCluster(t)
+  const [first, second] = [await startMigrator(standbys[0]!), await startMigrator(standbys[1]!)]
+  await first.write('one')
+
+  const waiting = second.write('three')
+  await pause(failoverMs + 1_000)
+  await first.write('two')
+  t.like(statusOn(standbys[0]!), { node: standbys[0], generation: 2 })
+  await first.migrator.release('stopped', 1_000)
+  await waiting
+
+  t.like(statusOn(standbys[1]!), { node: standbys[1], generation: 3 })
+  await cluster.stop(active)
+  await reopen(active)
+  await cluster.stop(standbys[1]!)
+  t.is(await whenActive(), active)
+})
+
+test('a migration that has lost its lock to a write deposes nobody', async (t) => {
+  const { applications, active, standbys, startMigrator } = await standbyCluster(t)
+  const migration = await startMigrator(standbys[0]!)
+  const old = applications.get(active)!
+
+  const slow = migration.write('too late', () => pause(35_000).then(() => old.write('meanwhile')))
+
+  await t.throwsAsync(slow, { code: 'ERR_ABORTED' })
+  await t.notThrowsAsync(old.write('afterwards'))
 })

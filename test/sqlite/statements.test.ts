@@ -1,16 +1,10 @@
-import { test as virtualTest } from '../sim/world/virtual-test.js'
-import type { ExecutionContext } from 'ava'
+import { test } from '../sim/world/virtual-test.js'
 
 import { HranaServer } from '../../src/database/hrana/hrana-server.js'
 import { libsql } from '../../src/sqlite.js'
 import { tuningPragmas } from '../../src/sqlite/driver/sql-statements.js'
-import { testNeeding } from '../support/needs.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { partitionOf } from './fixtures/hrana.js'
 import { sqlCluster } from './fixtures/sql-cluster.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 const integer = (value: string) => ({ type: 'integer', value })
 const rebuild = `

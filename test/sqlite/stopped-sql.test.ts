@@ -11,13 +11,12 @@ import { TestCluster, until } from '../../src/testing.js'
 import type { TestClusterOptions } from '../../src/testing.js'
 import { runInProcess } from '../cluster/in-process-command.js'
 import { testNeeding } from '../support/needs.js'
-import { connect, hasBuiltInDriver, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect, hasBuiltInDriver } from './fixtures/driver.js'
 import { openDatabase, testOn } from './fixtures/lone-database.js'
 import { newDirectory, texts } from './fixtures/notes.js'
 import { endless, numbers, slowApp } from './fixtures/slow-sql.js'
 
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+const test = ava.serial
 
 const testOnBothLogs = testOn(['pages', 'statements'], ava.serial)
 const testOnStatements = testOn(['statements'], ava.serial)

@@ -1,19 +1,13 @@
 /** A stream heals, and an error means that nothing was changed. */
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { ExecutionContext } from 'ava'
 
 import { HranaServer } from '../../src/database/hrana/hrana-server.js'
 import type { StepList } from '../../src/database/statements/steps.js'
 import { packData, unpackData } from '../../src/database/tasks/sql-operation.js'
 import type { SqlPartition, StatementsRequest } from '../../src/machine/entries/sql-partition.js'
-import { testNeeding } from '../support/needs.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { partitionOf, remotePartitionOf, TestStream } from './fixtures/hrana.js'
 import { sqlCluster } from './fixtures/sql-cluster.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 const insert = (value: string): string => `INSERT INTO a (v) VALUES ('${value}')`
 const values = 'SELECT v FROM a ORDER BY id'

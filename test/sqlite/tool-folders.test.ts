@@ -7,12 +7,10 @@ import { TestCluster, until } from '../../src/testing.js'
 import { runInProcess } from '../cluster/in-process-command.js'
 import { folderWith } from '../machine/fixtures/migration-folder.js'
 import type { Files } from '../machine/fixtures/migration-folder.js'
-import { testNeeding } from '../support/needs.js'
-import { connect, hasDriver, neededDriver } from './fixtures/driver.js'
+import { connect } from './fixtures/driver.js'
 import { defineNotes, newDirectory } from './fixtures/notes.js'
 
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, ava.serial)
+const test = ava.serial
 
 const schema = `
   CREATE TABLE teams (id INTEGER PRIMARY KEY, size);

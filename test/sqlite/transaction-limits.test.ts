@@ -1,20 +1,15 @@
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { ExecutionContext } from 'ava'
 
 import { sqlClient } from '../../src/sqlite.js'
 import type { SqlClient } from '../../src/sqlite.js'
-import { optionalInCi, testNeeding } from '../support/needs.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
+import { optionalInCi } from '../support/needs.js'
 import { writerWatchOf } from '../../src/database/statements/writer-watch.js'
 import { machineOn } from './fixtures/alter.js'
 import { nodeProcesses } from './fixtures/node-processes.js'
 import { ledger, pageCluster, partition } from './fixtures/page-cluster.js'
 
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
-const longTest: typeof test = (title, body) =>
-  testNeeding(neededDriver, hasDriver, title, body, optionalInCi('it takes long', virtualTest))
+const longTest = optionalInCi('it takes long', test)
 
 const insert = 'INSERT INTO a (v) VALUES (1)'
 const lostBecause = (message: RegExp) => ({ code: 'SQLITE_BUSY', message })

@@ -1,19 +1,13 @@
 import { databaseOf } from '../../src/database/runtime/database.js'
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { ExecutionContext } from 'ava'
 
 import type { SqlPartition } from '../../src/machine/entries/sql-partition.js'
 import { sqlClient } from '../../src/sqlite.js'
 import { until } from '../../src/testing.js'
-import { testNeeding } from '../support/needs.js'
 import { machineOn } from './fixtures/alter.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { remotePartitionOf, TestStream } from './fixtures/hrana.js'
 import { sqlCluster } from './fixtures/sql-cluster.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 const insert = (value: string): string => `INSERT INTO a (v) VALUES ('${value}')`
 const busy = { code: 'SQLITE_BUSY' }

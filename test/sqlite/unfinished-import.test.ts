@@ -1,12 +1,12 @@
+import test from 'ava'
+
 import { Client } from '../../src/client.js'
 import { packData, sqlAccess } from '../../src/database/tasks/sql-operation.js'
 import { TestCluster } from '../../src/testing.js'
-import { testNeeding } from '../support/needs.js'
 import { over, told } from '../support/told.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { notes } from './fixtures/notes.js'
 
-testNeeding(neededDriver, hasDriver, 'why names an import until it has ended', async (t) => {
+test('why names an import until it has ended', async (t) => {
   await using cluster = await TestCluster.start({ names: ['n1'], machines: { notes } })
   const node = cluster.node('n1')
   await node.replicate('default', notes)

@@ -1,6 +1,5 @@
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { ExecutionContext } from 'ava'
 
 import { ClustorError } from '../../src/base/errors.js'
 import { partitionOfHandle } from '../../src/database/sessions/handle-arguments.js'
@@ -8,14 +7,9 @@ import { sqlPartition } from '../../src/machine/entries/sql-partition.js'
 import type { SqlPartition } from '../../src/machine/entries/sql-partition.js'
 import { sqlClient } from '../../src/sqlite.js'
 import type { SqlClient } from '../../src/sqlite.js'
-import { testNeeding } from '../support/needs.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { pageCluster } from './fixtures/page-cluster.js'
 
 type Handle = Parameters<typeof sqlClient>[0]
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 const pay = "INSERT INTO a (v) VALUES ('paid')"
 const unknown = { code: 'OUTCOME_UNKNOWN' }

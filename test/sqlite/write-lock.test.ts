@@ -1,15 +1,9 @@
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { ExecutionContext } from 'ava'
 
 import { libsql, sqlClient } from '../../src/sqlite.js'
 import type { SqlClient, SqlReadOptions } from '../../src/sqlite.js'
-import { testNeeding } from '../support/needs.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { pageCluster, partition } from './fixtures/page-cluster.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 interface PipelineResult {
   readonly error?: { readonly code: string }

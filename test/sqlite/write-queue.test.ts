@@ -1,18 +1,12 @@
-import { test as virtualTest } from '../sim/world/virtual-test.js'
+import { test } from '../sim/world/virtual-test.js'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { ExecutionContext } from 'ava'
 
 import type { Node } from '../../src/index.js'
 import { sqlClient } from '../../src/sqlite.js'
-import { testNeeding } from '../support/needs.js'
-import { hasDriver, neededDriver } from './fixtures/driver.js'
 import { rankReasons } from '../../src/telemetry/ranking.js'
 import type { Replica } from '../../src/replica/replica.js'
 import { nodeProcesses } from './fixtures/node-processes.js'
 import { ledger, partition } from './fixtures/page-cluster.js'
-
-const test = (title: string, body: (t: ExecutionContext) => Promise<void>): void =>
-  testNeeding(neededDriver, hasDriver, title, body, virtualTest)
 
 const slowReasons = async ({ why }: Node) => [
   ...(await why.reasons('slow-call')),

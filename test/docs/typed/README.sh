@@ -5,8 +5,6 @@ npm() {
     *) echo "not run here: npm $*" ;;
   esac
 }
-# Node.js 20 has no driver of its own.
-node -e "require('node:sqlite')" 2>/dev/null || install_sqlite
 
 type_until 'bench fsync'
 retry grep -q Ctrl-C "$said"
@@ -30,9 +28,7 @@ type_toml() (
   ln -s "$(dirname "$(realpath "$main")")/../../.." node_modules/clustor
   { echo 'listen = "127.0.0.1:26050"'; echo 'clientListen = "127.0.0.1:26051"'; cat "$1"; } >clustor.toml
   cat >app.js <<'JS'
-const { DatabaseSync } = await import('node:sqlite').catch(async () => ({
-  DatabaseSync: (await import('better-sqlite3')).default,
-}))
+import { DatabaseSync } from 'node:sqlite'
 new DatabaseSync('app.db').exec("CREATE TABLE orders (item TEXT); INSERT INTO orders VALUES ('scone')")
 JS
   node --import clustor/register app.js

@@ -25,6 +25,7 @@ mount --bind lib /var/lib
 for shell in bash zsh fish; do example "completion $shell"; done
 example selftest
 example selftest
+for _ in 1 2 3; do example init prints install.sh; done
 example 'dev --once'
 example 'dev --nodes' interrupted
 rm -r data

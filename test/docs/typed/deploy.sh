@@ -1,6 +1,4 @@
 ln -s "$ROOT/deploy" deploy
-clustor() { /usr/bin/clustor "$@"; }
-sudoedit() { sed -Ei 's/^cluster = .*/cluster = "shop"/; s/^# (\[tls|\w+File)/\1/' "$1"; }
 as_admin() { clustor "$@" --identity admin; }
 has() { [[ $(systemctl show --property "${1%=*}" clustor) == "$1" ]]; }
 has_data() { retry prints hello as_admin get greeting; }
@@ -15,9 +13,11 @@ type_yaml() {
   promtool check config prometheus.yml
 }
 
-type_until sudoedit
-clustor security init-ca --cluster shop --out ca
-clustor security issue --ca ca --as node/n1 --host 10.0.0.1 --out n1-identity
+type_until install.sh
+clustor() { /usr/bin/clustor "$@"; }
+# There is one machine here, so the package's own command writes a cluster of one node.
+clustor init shop --hosts 127.0.0.1 --out alone
+mv alone/{ca,n1} .
 type_until 'npm install --global'
 clustor security issue --ca ca --as admin/maria --out admin
 retry as_admin put greeting hello
@@ -34,7 +34,7 @@ install -d -o clustor /var/backups/clustor
 echo CLUSTOR_BACKUP_TO=/var/backups/clustor >/etc/default/clustor
 systemctl restart clustor
 has_data
-prints 'read-only' fails as_admin backup create
+prints EROFS fails as_admin backup create
 printf '[Service]\nReadWritePaths=/var/backups/clustor\n' >override.conf
 SYSTEMD_EDITOR="cp $PWD/override.conf" systemctl edit clustor
 systemctl restart clustor
@@ -67,5 +67,5 @@ install -D "$ROOT/build/Release/clustor.node" "package/prebuilds/linux-$(node -p
 tar -czf "$tarball" package
 npm() { online npm "$@"; }
 type_next
-type_sh "$(grep -l sudoedit blocks/*)"
+type_sh "$(grep -l install.sh blocks/*)"
 has_data

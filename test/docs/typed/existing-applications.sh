@@ -12,21 +12,50 @@ type_next
 prints 'start 2' type_next
 clustor sql export shop copy.db
 
-mkdir standby
-cd standby
-type_next
-start_standbys clustor.toml
-cd n1
-prints n1 type_next
-retry grep -qx running ../n2/output
-cd
+source "$ROOT/test/docs/typed/three-machines.sh"
+cat >server.js <<'JS'
+import { createServer } from 'node:http'
+import Database from 'better-sqlite3'
+const db = new Database('app.db')
+createServer(({ method }, response) => {
+  if (method === 'POST') db.exec('INSERT INTO starts VALUES (unixepoch())')
+  response.end(`rows ${db.prepare('SELECT count(*) FROM starts').pluck().get()}`)
+}).listen(3000)
+JS
+page() { curl --silent --fail "$@" localhost; }
+install=${blocks[1]} start=${blocks[3]} check=${blocks[4]}
+install_folders() {
+  new_machines
+  for n in n1 n2 n3; do
+    cp server.js "$machines/$n/app/app.js"
+    cp -r "shop-nodes/$n" "$machines/$n/home"
+    on "$n" "$install"
+  done
+}
+start_cluster() {
+  for n in n1 n2 n3; do on "$n" "$start"; done
+  for n in n3 n2 n1; do on "$n" "$check"; done
+}
 
-clustor start --config clustor.toml
-mkdir second
-cd second
 type_next
-NODE_OPTIONS='--import clustor/register' prints 'start 3' node ../app.js
-stop_nodes
+install_folders
+cp copy.db "$machines/n1/app/app.db"
+on n1 "${blocks[1]}"
+start_cluster
+haproxy -db -f shop-nodes/haproxy.cfg &
+retry prints 'rows 2' page
+# HAProxy takes every server for healthy until its first checks.
+retry prints 'rows 3' page --request POST
+prints 'application: active on' on n2 <(echo clustor status --partition shop)
+blocks=("${blocks[@]:4}")
+
+type_next
+install_folders
+on n1 "${blocks[0]}"
+blocks=("${blocks[@]:1}")
+start_cluster
+retry prints 'rows 3' page
+new_machines
 
 type_next
 prints tea type_next

@@ -34,12 +34,12 @@ stand_in() {
   if [[ $(podman inspect --format '{{.Labels}}' "$image") == *stand-in* ]]; then echo "stand-in: $image"; fi
 }
 
-# Puts Node.js 22, its headers and its npm where the official image has them.
+# Puts Node.js 26, its headers and its npm where the official image has them.
 install_node() {
   cd "$1/usr/local"
   mkdir -p lib/node_modules/npm
-  tar --strip-components 1 -xf "$(npm pack --silent "node-linux-$(node -p process.arch)@22")"
-  tar --strip-components 1 -xf "$(npm pack --silent npm@10)" -C lib/node_modules/npm
+  tar --strip-components 1 -xf "$(npm pack --silent "node-linux-$(node -p process.arch)@26")"
+  tar --strip-components 1 -xf "$(npm pack --silent npm@11)" -C lib/node_modules/npm
   ln -s ../lib/node_modules/npm/bin/npm-cli.js bin/npm
   cp /etc/ssl/certs/ca-certificates.crt share
 }
@@ -49,5 +49,5 @@ podman volume rm --all --force
 stand_in debian:bookworm-slim
 declare -f install_node >install-node.sh
 echo 'install_node "$1"' >>install-node.sh
-certificates=/usr/local/share/ca-certificates.crt stand_in node:22-bookworm --include=g++,make,python3 \
+certificates=/usr/local/share/ca-certificates.crt stand_in node:26-bookworm --include=g++,make,python3 \
   --customize-hook="bash -e $PWD/install-node.sh \"\$1\""

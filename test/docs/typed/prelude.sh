@@ -57,7 +57,7 @@ npm() {
   case $* in
     start) clustor dev ;;
     'run package:deb'*) node "$ROOT/scripts/release/package-deb.mjs" "${@:4}" --out "$PWD/artifacts" ;;
-    install | test | 'run build' | 'run build:sqlite') echo "not run here: npm $*" ;;
+    install | test | 'run build') echo "not run here: npm $*" ;;
     *) command npm --prefix "$ROOT" "$@" ;;
   esac
 }
@@ -67,14 +67,8 @@ copy_data() {
   cp "$ROOT/data/earthquakes.ndjson" data
 }
 
-# Several pages may need the driver at once, and only one may build it.
 install_sqlite() {
-  local driver=$ROOT/node_modules/better-sqlite3
-  {
-    flock 8
-    [[ -e $driver/build/Release/better_sqlite3.node ]] || node "$ROOT/scripts/build-sqlite.mjs" --quick
-  } 8<"$driver/package.json"
-  ln -s "$driver" "$ROOT/node_modules/drizzle-orm" ~/node_modules/
+  ln -s "$ROOT"/node_modules/{better-sqlite3,drizzle-orm} ~/node_modules/
 }
 
 # Prints the variables that the guides pass to Node.open, for a cluster of one node.
