@@ -1,4 +1,4 @@
-// npm test: installs and builds what is missing, then runs the engine's unit tests in worker threads and one real start and kill.
+// npm test: installs and builds what is missing, then runs the engine's unit tests and one real start and kill.
 // It prints failures, skipped tests, the slowest files and the totals.
 //   npm test -- test/wal src/services/craton/test/core    every test file whose path begins so, also those that CI alone runs
 //   npm test -- --no-build                                 without compiling first
@@ -53,7 +53,7 @@ async function build() {
 async function runTests() {
   await allowUnsafeTmpdir()
   const results = [
-    ...(await runThreadFiles(files.filter((file) => !startsProcesses(file)))),
+    ...(await runWorkerFiles(files.filter((file) => !startsProcesses(file)))),
     ...(await runProcessFiles(files.filter(startsProcesses))),
   ]
   const times = results.flatMap((result) => result.times).sort((a, b) => b.seconds - a.seconds)
@@ -77,37 +77,15 @@ async function allowUnsafeTmpdir() {
 /** @typedef {import('./steps.mjs').Counts & { times: import('./suite/entries.mjs').FileTime[] }} Result */
 
 /**
- * The simulator has its own copy of the addon. Two copies in one process compete for SQLite's default file system.
- * @param {string[]} threadFiles
+ * @param {string[]} workerFiles
  * @returns {Promise<Result[]>}
  */
-async function runThreadFiles(threadFiles) {
-  const isSimulated = (file) =>
-    /\/(virtual-test|runtime\/install)\.js'/.test(
-      readFileSync(path.join(packageRoot, file), 'utf8'),
-    )
-  const simulated = threadFiles.filter(isSimulated)
-  const others = threadFiles.filter((file) => !simulated.includes(file))
-  const atOnce = simulated.length > 0 && others.length > 0 ? workersAtOnce - 1 : workersAtOnce
-  const results = await Promise.all([
-    runInOneProcess(others, 'in worker threads', atOnce),
-    runInOneProcess(simulated, 'in virtual time', atOnce),
-  ])
-  return results.flat()
-}
-
-/**
- * @param {string[]} threadFiles
- * @param {string} how completes the name of the step
- * @param {number} atOnce
- * @returns {Promise<Result[]>}
- */
-async function runInOneProcess(threadFiles, how, atOnce) {
-  if (threadFiles.length === 0) return []
-  const step = { name: `${threadFiles.length} files ${how}`, quiet: true }
+async function runWorkerFiles(workerFiles) {
+  if (workerFiles.length === 0) return []
+  const step = { name: `${workerFiles.length} files in shared workers`, quiet: true }
   console.log(`...  ${step.name}`)
   const startMs = performance.now()
-  const { times, ...ended } = await runInWorkers(threadFiles, atOnce)
+  const { times, ...ended } = await runInWorkers(workerFiles, workersAtOnce)
   return [{ ...report(step, ended, (performance.now() - startMs) / 1000), times }]
 }
 

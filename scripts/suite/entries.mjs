@@ -26,7 +26,7 @@ const silenceSecondsMax = 300
  */
 
 /**
- * Runs test files in worker threads.
+ * Runs test files in shared workers.
  * @param {string[]} files sources of tests
  * @param {number} atOnce how many workers run at the same time
  * @returns {Promise<import('../steps.mjs').Ended & { times: FileTime[] }>}

@@ -37,7 +37,7 @@ const patternsBySet = {
   process: [/\/process\//],
   /** CI: randomized tests, for which CI chooses the seeds. */
   seeded: [/^test\/raft\/network\./, /\/caxton\/test\/(swim|simulation\/delivery)\./],
-  /** CI: tests in worker threads that need external programs or much processor time. */
+  /** CI: tests in shared workers that need external programs or much processor time. */
   slow: [
     /^test\/admin\/seed-admin-routes\./,
     /^test\/bench\/fsync\./,
@@ -52,9 +52,9 @@ const patternsBySet = {
     /^test\/toolkit\/input-forms\./,
     /^test\/releases\//,
   ],
-  /** CI: the products' tests in worker threads. */
+  /** CI: the products' tests in shared workers. */
   products: [/^src\/services\//],
-  /** `npm test`: all other tests in worker threads. */
+  /** `npm test`: all other tests in shared workers. */
   unit: [/./],
 }
 
@@ -98,7 +98,7 @@ export function compiled(file) {
 
 /**
  * @param {string} file the source of a test
- * @returns {boolean} whether it runs in a process of its own, and not in a worker thread
+ * @returns {boolean} whether it runs in a process of its own, and not in a shared worker
  */
 export function startsProcesses(file) {
   return /\/(process|packaging|runtimes)\//.test(file)
