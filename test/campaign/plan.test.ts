@@ -24,3 +24,12 @@ test('fifty seeds cover every operation and both ways to found a cluster', (t) =
 test('the second step of a plan acts on the node and partition of the first', (t) => {
   for (const { steps } of plans) t.like(steps[1], { node: 'same', partition: steps[0]!.partition })
 })
+
+test('a plan ends even if expiring the trash is its only operation', (t) => {
+  const { steps } = drawPlan(1, 3, ['expire-trash'])
+
+  t.deepEqual(
+    steps.map(({ kind }) => kind),
+    ['expire-trash', 'expire-trash', 'expire-trash'],
+  )
+})

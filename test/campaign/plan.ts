@@ -46,8 +46,10 @@ export function drawPlan(
   const nodeCount = start.nodeCount ?? integerBetween(random, 3, 4)
   const shape = initialShape(nodeCount, start.partitions)
   const steps: Step[] = []
-  while (steps.length < stepCount) steps.push(...drawRun(random, shape, kinds))
-  return { seed, founding, nodeCount, steps: steps.slice(0, stepCount) }
+  while (steps.length < stepCount) {
+    steps.push(...drawRun(random, shape, kinds).take(stepCount - steps.length))
+  }
+  return { seed, founding, nodeCount, steps }
 }
 
 export function describeStep({
@@ -63,7 +65,8 @@ export function describeStep({
   return `${text}, during a ${disturbance.kind} of the ${disturbance.victim} node for ${disturbance.durationMs} ms`
 }
 
-function drawRun(random: Random, shape: Shape, kinds: readonly StepKind[]): Step[] {
+/** A run is endless if `expire-trash` is the only possible operation. */
+function* drawRun(random: Random, shape: Shape, kinds: readonly StepKind[]): Generator<Step> {
   const candidates = [...shape.partitions.keys()]
   const possible = (partition: string, among: readonly StepKind[]): StepKind[] =>
     among.filter(
@@ -76,7 +79,6 @@ function drawRun(random: Random, shape: Shape, kinds: readonly StepKind[]): Step
   const suitable = candidates.filter((partition) => possible(partition, [kind]).length > 0)
   const partition = anyOf(random, suitable)
   let node: Step['node'] = anyOf(random, ['holder', 'holder', 'outsider', 'oldest'] as const)
-  const steps: Step[] = []
   for (let left = integerBetween(random, 2, 3); left > 0; left--) {
     const rule = stepRules[kind]
     const variant = anyOf(random, rule.variants ?? [''])
@@ -84,7 +86,7 @@ function drawRun(random: Random, shape: Shape, kinds: readonly StepKind[]): Step
     const disturbance =
       isDisturbed && variant !== rule.undisturbedVariant ? drawDisturbance(random) : null
     const choice = integerBetween(random, 0, 59)
-    steps.push({ kind, variant, partition, node, choice, disturbance })
+    yield { kind, variant, partition, node, choice, disturbance }
     rule.apply?.(shape, partition, variant)
     // Expired trash only matters to the operation after it.
     if (kind === 'expire-trash') left = Math.max(left, 2)
@@ -93,7 +95,6 @@ function drawRun(random: Random, shape: Shape, kinds: readonly StepKind[]): Step
     kind = anyOf(random, staysRelated ? related : possible(partition, stepKinds))
     node = 'same'
   }
-  return steps
 }
 
 const drawDisturbance = (random: Random): Disturbance => ({
