@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import test from 'ava'
@@ -57,8 +57,13 @@ class Directory {
   }
 
   get creation(): number | null {
-    const file = join(this.#path, 'orders', 'log')
-    return existsSync(file) ? Number(readFileSync(file, 'utf8')) : null
+    // The trash moves the folder on another thread, so it can vanish between two calls.
+    try {
+      return Number(readFileSync(join(this.#path, 'orders', 'log'), 'utf8'))
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
+      throw error
+    }
   }
 
   #open(created: number): void {

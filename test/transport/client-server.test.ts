@@ -135,7 +135,8 @@ test('a connection with too many requests under way is not read until some are a
   await cluster.stop()
 })
 
-test('a client that does not read its answers is not read either, and memory stays bounded', async (t) => {
+// It blocks the event loop, which would time out the handshakes of other tests.
+test.serial('a client that reads no answers is not read, and memory stays bounded', async (t) => {
   const { cluster, node } = await serving({ connectionBacklogBytesMax: 1024 * 1024 })
   const answer = Buffer.alloc(256 * 1024)
   let served = 0

@@ -564,7 +564,8 @@ test('a call that its caller has given up is not run, and one ends with its conn
   await closeAll(one)
 })
 
-test('a connection whose channel numbers are used up is replaced', async (t) => {
+// It blocks the event loop, which would time out the calls of other tests.
+test.serial('a connection whose channel numbers are used up is replaced', async (t) => {
   const [one, two] = await twoNodes()
   const ignore = (): void => undefined
   const sendOnce = (context: number): void => {
