@@ -59,10 +59,16 @@ async function start(
   { isSlow } = { isSlow: true },
 ) {
   const seen = Object.assign(watchRehearsals(t), { isSlow: false, rehearsedCommandCount: 0 })
+  const messages = new Set<string>()
   const commands = {
     pay(db: SqlDatabase, id: number, { emit }: CommandContext) {
       if (seen.isRehearsing) seen.rehearsedCommandCount += 1
-      db.prepare(credit).run(id)
+      try {
+        db.prepare(credit).run(id)
+      } catch (error) {
+        messages.add(String(error))
+        throw error
+      }
       emit(id)
       return db.prepare(record).run(id).lastInsertRowid
     },
@@ -90,7 +96,7 @@ async function start(
   }
   const handle = await open()
   seen.isSlow = isSlow
-  return { cluster, open, handle, seen }
+  return { cluster, open, handle, seen, messages }
 }
 
 type Handle = Awaited<ReturnType<typeof start>>['handle']
@@ -176,9 +182,9 @@ test('a rehearsal is interrupted, and changes neither the writing connection nor
 testNeeding(
   'Linux',
   process.platform === 'linux',
-  'calls whose rehearsal ends at a cold page have their usual results',
+  'calls whose rehearsal ends at a cold page have their usual results, and see no lock to wait for',
   async (t) => {
-    const { cluster, open, seen } = await start(t, { connect, rehearse: true })
+    const { cluster, open, seen, messages } = await start(t, { connect, rehearse: true })
     await cluster.stop('n1')
     await cluster.open('n1')
     const handle = await open()
@@ -190,6 +196,7 @@ testNeeding(
 
     // Not every file system evicts pages, or tells which are cold.
     t.log(`${seen.fetchCount} reads were started`)
+    t.notRegex([...messages].join(), /locked|busy/i)
     await assertPaid(t, handle, 3 * callCount)
     t.deepEqual(cluster.problems, [])
   },

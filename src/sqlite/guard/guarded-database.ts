@@ -64,6 +64,8 @@ interface GuardParts {
   readonly clockChecks?: ClockChecks
   /** Takes the place of the rules in sql-rules.ts. */
   readonly authorizer?: Authorizer | null
+  /** Makes the error that the user's code gets for a fault. */
+  readonly faultOf?: typeof asFault
 }
 
 const statementsMax = 500
@@ -83,6 +85,7 @@ export class GuardedDatabase implements StatementRunner {
   readonly #functions: FunctionGuard | undefined
   readonly #clockChecks: ClockChecks | undefined
   readonly #authorizer: Authorizer | null
+  readonly #faultOf: typeof asFault
   readonly #statements = new Map<string, CompiledStatement>()
   readonly #database = userDatabase(this)
   #tokenCount = 0
@@ -97,12 +100,13 @@ export class GuardedDatabase implements StatementRunner {
 
   constructor(
     connection: SqliteConnection,
-    { writer, functions, clockChecks, authorizer = null }: GuardParts,
+    { writer, functions, clockChecks, authorizer = null, faultOf = asFault }: GuardParts,
   ) {
     this.#clockChecks = clockChecks
     this.#writer = writer
     this.#functions = functions
     this.#authorizer = authorizer
+    this.#faultOf = faultOf
     this.#connection = connection
   }
 
@@ -478,7 +482,7 @@ export class GuardedDatabase implements StatementRunner {
     // Such as an attempt to write in a query. No other replica has to get the same error.
     if (outcome === 'rejection' || (outcome === 'failure' && isAlone(use) && !isFileError(error)))
       return error
-    use.fault = asFault(error)
+    use.fault = this.#faultOf(error)
     return use.fault
   }
 }

@@ -47,6 +47,12 @@ const findVirtualTable = "SELECT 1 FROM sqlite_schema WHERE type = 'table' AND r
 /** SQLite's own clock and random source are used. */
 const noContext = { now: 0, random: Math.random }
 
+/** SQLite reports a cold page as "database is locked". A command that retries on that text would never end, since a fault is final. */
+const rehearsalFault = (cause: unknown): StorageFault =>
+  outcomeOf(cause) === 'locked'
+    ? new StorageFault('failure', 'this rehearsal has ended at an uncached page; do not retry')
+    : asFault(cause)
+
 /** A connection that runs the writes of a page log, with SQLite's own transactions. Its methods throw a StorageFault for any failure
  *  of the engine's statements. */
 export class WritingConnection {
@@ -88,7 +94,8 @@ export class WritingConnection {
       liftSizeLimit(connection)
       clockChecks.load()
       const authorizer = Authorizer.of(connection)
-      this.#callers = new GuardedDatabase(connection, { authorizer, clockChecks })
+      const faultOf = commits === 'rehearsed' ? rehearsalFault : asFault
+      this.#callers = new GuardedDatabase(connection, { authorizer, clockChecks, faultOf })
       if (commits === 'rehearsed') {
         connection.exec('PRAGMA cache_spill = OFF')
         if (!this.#native.markRehearsal(this.#handle)) throw leftOpen()
