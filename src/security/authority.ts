@@ -6,7 +6,8 @@ import path from 'node:path'
 import type * as X509 from '@peculiar/x509'
 import { ClustorError, messageOf } from '../base/errors.js'
 import { loadOptional } from '../telemetry/optional-package.js'
-import { makeDirectories, replaceFile, syncDirectory } from '../os/replace-file.js'
+import { copyAccess } from '../os/copy-access.js'
+import { makeDirectories, renameWhenFree, replaceFile, syncDirectory } from '../os/replace-file.js'
 import { breakGlassMsMax, breakGlassSkewMs, formatBreakGlass } from './break-glass.js'
 import type { BreakGlass } from './break-glass.js'
 import { namesOf, plainSerial, readSerial } from './certificate.js'
@@ -188,10 +189,18 @@ async function issue(
   const files = filesIn(directory)
   await makeDirectories(directory)
   // A node that reads between two of these finds a key that does not fit, keeps what it has, and looks again.
-  await replaceFile(files.keyFile, privatePem(keys.privateKey))
+  await replaceKey(files.keyFile, privatePem(keys.privateKey))
   await replaceFile(files.caFile, trusted, publicMode)
   await replaceFile(files.certFile, text, publicMode)
   return summaryOf(directory, text)
+}
+
+/** The caller syncs the directory. */
+async function replaceKey(file: string, pem: string): Promise<void> {
+  const issued = `${file}.issued`
+  await replaceFile(issued, pem)
+  copyAccess(file, issued)
+  await renameWhenFree(issued, file)
 }
 
 async function sign(

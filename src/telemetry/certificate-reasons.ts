@@ -69,7 +69,8 @@ export function reissueAdvice(certificate: CertificateFacts, node: string): stri
   const host = hosts.length === 0 ? '' : ` --host ${shellWord(hosts.join(','))}`
   const cluster = isWrong ? ` --cluster ${shellWord(misfit.cluster)}` : ''
   const issue = `\`clustor security issue --ca "$CA_DIR"${cluster} --as node/${node}${host} --out ${shellWord(directory)}\``
+  const elsewhere = `If the CA is kept on another machine, issue it there, and install the files on ${node}.`
   return isAuthority
-    ? `With CA_DIR set to the directory of the CA, replace the CA with \`clustor security rotate --ca "$CA_DIR"\`, unless that has been done for another node. Then reissue every certificate; on ${node}, run ${issue}. ${reloads}`
-    : `With CA_DIR set to the directory of the CA, run ${issue} on ${node}. ${reloads}`
+    ? `With CA_DIR set to the directory of the CA, replace the CA with \`clustor security rotate --ca "$CA_DIR"\`, unless that has been done for another node. Then reissue every certificate; on ${node}, run ${issue}. ${elsewhere} ${reloads}`
+    : `With CA_DIR set to the directory of the CA, run ${issue} on ${node}. ${elsewhere} ${reloads}`
 }

@@ -1,7 +1,5 @@
 import { randomBytes } from 'node:crypto'
 import {
-  chmodSync,
-  chownSync,
   closeSync,
   fstatSync,
   fsyncSync,
@@ -10,13 +8,13 @@ import {
   readFileSync,
   renameSync,
   rmSync,
-  statSync,
   writeSync,
 } from 'node:fs'
 import { dirname } from 'node:path'
 import { ClustorError, isError } from '../base/errors.js'
 import { shellWord } from '../base/shell-word.js'
 import { HeldKeys, keyBytes, type KeyKind, type KeyRingKeys } from './keys.js'
+import { copyAccess } from '../os/copy-access.js'
 import { syncOpenFlags } from '../os/replace-file.js'
 
 const fileVersion = 1
@@ -87,14 +85,6 @@ export function rotateKeyFile(path: string): KeyFileSummary {
     renameSync(written, path)
   })
   return summary(path, grown)
-}
-
-/** A node must still be able to read its key file after root has rotated it. */
-function copyAccess(from: string, to: string): void {
-  if (process.geteuid?.() !== 0) return
-  const { uid, gid, mode } = statSync(from)
-  chownSync(to, uid, gid)
-  chmodSync(to, mode & 0o777)
 }
 
 function summary(path: string, held: HeldKeys): KeyFileSummary {
