@@ -10,6 +10,10 @@ type ProgressLimits = Pick<
   'inflightMessagesMax' | 'inflightBytesMax' | 'highRoundTripTicks'
 >
 
+/** A replica with a full disk answers heartbeats, but drops entries. So after `promptCount` unanswered probes, each further one waits
+ *  for one more heartbeat, up to `heartbeatsMax`. A probe waits for at most one heartbeat per `bytesPerHeartbeat` of its size. */
+const probeBackoff = { promptCount: 2, heartbeatsMax: 20, bytesPerHeartbeat: 4096 }
+
 /** What a leader knows of one replica, and how it sends to it.
  *
  *  probe: where the logs meet is a guess; one append, then wait for the answer or the next heartbeat.
@@ -29,6 +33,10 @@ export class Progress {
   /** The index of the snapshot that is on its way; 0 for none. */
   #pendingSnapshotIndex = 0
   #paused = false
+  /** Probes with entries since the replica last answered an append. */
+  #unansweredProbeCount = 0
+  /** How many heartbeat responses are skipped before the next probe. */
+  #skippedHeartbeatCount = 0
   /** Whether the replica was heard of since the last check-quorum. */
   recentActive = false
   /** The same for the interval before. */
@@ -103,7 +111,7 @@ export class Progress {
     if (index <= this.#matchIndex) return false
     this.#matchIndex = index
     this.#nextIndex = Math.max(this.#nextIndex, index + 1)
-    this.#paused = false
+    this.#unpause()
     return true
   }
 
@@ -125,7 +133,7 @@ export class Progress {
     // While probing only the answer to the probe in flight counts.
     if (this.#nextIndex - 1 !== rejectedIndex) return false
     this.#retreatTo(Math.max(Math.min(rejectedIndex, hintIndex + 1), this.#matchIndex + 1))
-    this.#paused = false
+    this.#unpause()
     return true
   }
 
@@ -133,7 +141,7 @@ export class Progress {
   sentAppend(count: number, bytes: number, commitIndex: number): void {
     this.#sentCommitIndex = commitIndex
     if (this.#state === 'probe') {
-      if (count > 0) this.#paused = true
+      if (count > 0) this.#awaitProbe(bytes)
       return
     }
     if (count > 0) {
@@ -148,9 +156,10 @@ export class Progress {
     return commitIndex > this.#sentCommitIndex && this.#sentCommitIndex < this.#nextIndex - 1
   }
 
-  /** A heartbeat came back: one append may be tried again. */
+  /** A heartbeat came back: one append may be tried again, unless a probe is backing off. */
   resume(): void {
-    this.#paused = false
+    if (this.#skippedHeartbeatCount > 0) this.#skippedHeartbeatCount -= 1
+    else this.#paused = false
   }
 
   /** Starts over for a new leadership. */
@@ -200,8 +209,25 @@ export class Progress {
   #clear(state: ProgressState): void {
     this.#state = state
     this.#pendingSnapshotIndex = 0
-    this.#paused = false
+    this.#unpause()
     this.#inflights.clear()
+  }
+
+  #awaitProbe(bytes: number): void {
+    const { promptCount, heartbeatsMax, bytesPerHeartbeat } = probeBackoff
+    const lateCount = Math.max(0, ++this.#unansweredProbeCount - promptCount)
+    this.#skippedHeartbeatCount = Math.min(
+      lateCount,
+      heartbeatsMax,
+      Math.floor(bytes / bytesPerHeartbeat),
+    )
+    this.#paused = true
+  }
+
+  #unpause(): void {
+    this.#paused = false
+    this.#unansweredProbeCount = 0
+    this.#skippedHeartbeatCount = 0
   }
 
   #retreatTo(nextIndex: number): void {

@@ -21,6 +21,44 @@ test('a probe carries entries once and then waits', (t) => {
   t.is(progress.nextIndex, asIndex(5))
 })
 
+/** Sends probes that get no answer. @returns for each, how many heartbeat responses it took until the next could be sent. */
+const heartbeatsAfterProbes = (progress: Progress, probeCount: number, bytes: number): number[] =>
+  Array.from({ length: probeCount }, () => {
+    progress.sentAppend(1, bytes, 0)
+    let count = 0
+    for (; progress.paused; count++) progress.resume()
+    return count
+  })
+
+test('a large probe that stays unanswered is repeated less often, up to a limit', (t) => {
+  const counts = heartbeatsAfterProbes(new Progress(asReplica(2), 5, window), 40, 300_000)
+
+  t.deepEqual(counts.slice(0, 5), [1, 1, 2, 3, 4])
+  t.deepEqual(counts.slice(-2), [21, 21])
+})
+
+test('a small probe is repeated after every heartbeat', (t) => {
+  const counts = heartbeatsAfterProbes(new Progress(asReplica(2), 5, window), 40, 4_000)
+
+  t.deepEqual(new Set(counts), new Set([1]))
+})
+
+for (const [answer, receive] of [
+  ['an acknowledgement', (progress: Progress) => progress.acknowledgeMatch(5)],
+  ['a rejection', (progress: Progress) => progress.reject(4, 2)],
+] as const) {
+  test(`${answer} ends the backoff of probes`, (t) => {
+    const progress = new Progress(asReplica(2), 5, window)
+    heartbeatsAfterProbes(progress, 10, 300_000)
+    progress.sentAppend(1, 300_000, 0)
+
+    receive(progress)
+
+    t.false(progress.paused)
+    t.deepEqual(heartbeatsAfterProbes(progress, 3, 300_000), [1, 1, 2])
+  })
+}
+
 test('replication runs ahead until the window is full of messages', (t) => {
   const progress = replicating(4)
 
