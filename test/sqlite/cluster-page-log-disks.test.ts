@@ -108,12 +108,12 @@ diskTest('a follower whose disk is full amid the parts of a write goes on later'
   }
 
   disk.fill()
-  // The log has room for its changes, and the node's memory has none for its pages.
-  await commands.exec('INSERT INTO pages VALUES (0, zeroblob(20000000))')
+  // The log has room for its changes. Its pages fit neither into memory nor into the 13 MiB that the node frees on a full disk.
+  await commands.exec('INSERT INTO pages VALUES (0, zeroblob(30000000))')
   await until(() => failures.length > 0)
   disk.free()
 
-  t.like(await queries.summary(), { bytes: rowCount * 3000 + 20_000_000 })
+  t.like(await queries.summary(), { bytes: rowCount * 3000 + 30_000_000 })
   t.deepEqual([...new Set(failures)], ['ERR_DISK_FULL'])
   await assertIdentical(t, cluster)
 })
