@@ -199,7 +199,11 @@ async function issue(
 async function replaceKey(file: string, pem: string): Promise<void> {
   const issued = `${file}.issued`
   await replaceFile(issued, pem)
-  copyAccess(file, issued)
+  try {
+    copyAccess(file, issued)
+  } catch {
+    // Root may lack the right to change owners, as in a container. The new key then belongs to root alone.
+  }
   await renameWhenFree(issued, file)
 }
 
