@@ -23,7 +23,7 @@ import type { ProposalWaiter, ProposeResult } from './proposals/proposals.js'
 import type { ProposalSpace } from './proposals/disk-admission.js'
 import { Proposer } from './proposals/proposer.js'
 import type { LocalRead, ReadOptions } from './reads/read-gate.js'
-import { Reader } from './reads/reader.js'
+import { fallback, Reader } from './reads/reader.js'
 import type { ReadBatch } from './reads/reader.js'
 import { statusOf } from './status/replica-status.js'
 import type { PartitionStatus } from './status/partition-status.js'
@@ -261,6 +261,14 @@ export class Replica<Machine extends StateMachine = StateMachine> {
   ): Promise<Awaited<Value>> {
     warnUnknown('read', options, optionKeys.read)
     return this.#reader.read(query, options)
+  }
+
+  /** @internal `read` with `forward`, for a caller that can ask the leader instead. @throws as `read`, and `stalledRead`. */
+  readUnlessStalled<Value>(
+    query: (machine: Machine) => Value,
+    options: ReadOptions = {},
+  ): Promise<Awaited<Value>> {
+    return this.#reader.read(query, { ...options, forward: true, [fallback]: true })
   }
 
   /** `read` on the leader for each query of a batch, without promises. */

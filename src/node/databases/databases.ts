@@ -20,6 +20,7 @@ import { KeyValueMachine } from '../../key-value/machine.js'
 import { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import type { Rules } from '../../machine/storage/rules.js'
 import { warnOnce } from '../../options/check.js'
+import { isStalledRead } from '../../replica/reads/stalled-read.js'
 import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts } from '../../telemetry/facts.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
@@ -232,8 +233,15 @@ export class Databases {
   /** Resolves when an active database has these migrations. @throws ERR_MIGRATION_FAILED; as a query. */
   async migrate(partition: string, set: MigrationSet): Promise<void> {
     const watched = this.#watched.get(partition)
-    if (watched !== undefined) await this.#migrateReplica(watched)
-    else await this.#migrateRemote(partition, set)
+    try {
+      if (watched !== undefined) {
+        await this.#migrateReplica(watched)
+        return
+      }
+    } catch (error) {
+      if (!isStalledRead(error)) throw error
+    }
+    await this.#migrateRemote(partition, set)
   }
 
   #checkAll(): void {
@@ -257,7 +265,7 @@ export class Databases {
   async #applyPending(watched: Watched): Promise<void> {
     const { replica, machine } = watched
     for (let mayHaveOrphans = false; ;) {
-      const database = await replica.read(() => databaseOf(machine), { forward: true })
+      const database = await replica.readUnlessStalled(() => databaseOf(machine))
       if (database === null) return
       reportWarnings(database.plan)
       if (database.isMigrated) return mayHaveOrphans ? this.#reportOrphans(replica.name) : undefined
@@ -293,7 +301,7 @@ export class Databases {
     }
   }
 
-  /** Migrates a partition of which this node has no replica. */
+  /** Migrates a partition of which this node has no replica, or one that cannot catch up. */
   async #migrateRemote(partition: string, set: MigrationSet): Promise<void> {
     for (let mayHaveOrphans = false; ;) {
       const found = await this.#historyOf(partition)

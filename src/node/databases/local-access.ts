@@ -127,9 +127,9 @@ async function read<Value>(
       confirmedMs.set(replica, Math.max(startMs, confirmedMs.get(replica) ?? startMs))
       return ways.here(machine)
     }
-    return await replica.read(serve, { timeoutMs, signal, forward: true })
+    return await replica.readUnlessStalled(serve, { timeoutMs, signal })
   } catch (error) {
-    // The partition is being moved away or repaired here, or its database has failed.
+    // The partition is being moved away or repaired here, its database has failed, or it cannot catch up.
     if (error instanceof ClustorError && faultCodes.includes(error.code)) return ways.elsewhere()
     throw error
   }

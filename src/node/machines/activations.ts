@@ -122,12 +122,12 @@ export class Activations {
   }
 
   /** Proposes the activation that the replicas have in common, if it is not the active one.
-   *  @returns false if it should be tried again. @throws as `Client.propose`, and as a read. */
+   *  @returns false if it should be tried again. @throws as `Client.propose`, and as `Replica.readUnlessStalled`. */
   async settle(replica: Replica): Promise<boolean> {
     const machine = typedMachineOf(replica)
     if (machine === undefined) return true
     if (machine.checks.isDisputed) return false
-    const from = await replica.read(() => machine.activation, { forward: true, readGate: 'quorum' })
+    const from = await replica.readUnlessStalled(() => machine.activation, { readGate: 'quorum' })
     const plan = await this.#plan(replica, machine, from, { asksDisconnected: true })
     if (plan === null) return false
     const { to, isComplete } = plan

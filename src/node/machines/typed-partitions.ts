@@ -19,6 +19,7 @@ import { inactive, isDatabase } from '../../machine/metadata/machine-code.js'
 import type { Activation } from '../../machine/metadata/machine-code.js'
 import { assertInitialStateUnderAnyRules } from '../../machine/state/new-state.js'
 import { keysOf, warnUnknown } from '../../options/check.js'
+import { isStalledRead } from '../../replica/reads/stalled-read.js'
 import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts, TimeAheadFacts } from '../../telemetry/facts.js'
 import type { Logger } from '../../telemetry/logger.js'
@@ -284,7 +285,7 @@ export class TypedPartitions {
     await this.#ports.host.sleepers.wake(name, 'use')
     this.#ports.host.noteUse(name)
     const replica = this.#replica(name)
-    if (replica !== undefined) await this.#activations.settle(replica).catch(unlessFrozen)
+    if (replica !== undefined) await this.#activations.settle(replica).catch(unlessUsable)
     return activationOf(machineAccessOf(forwarder.client, name), {})
   }
 
@@ -338,8 +339,9 @@ export class TypedPartitions {
   }
 }
 
-/** A frozen partition keeps its version, and can still be read. */
-function unlessFrozen(error: unknown): void {
+/** A frozen partition keeps its version, and can still be read. If this node's replica is stalled, the leader activates versions. */
+function unlessUsable(error: unknown): void {
+  if (isStalledRead(error)) return
   if (!(error instanceof ClustorError) || error.code !== 'ERR_FROZEN') throw error
 }
 

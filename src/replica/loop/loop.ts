@@ -464,9 +464,15 @@ export class ReplicaLoop {
     if (!isForDeadlines) return
     this.proposals.expire(nowMs)
     this.reads.expire(nowMs)
+    this.#refuseStalledReads()
     this.#transfers.expire(nowMs)
     this.#promotion.look(nowMs)
     this.#checkLeader(nowMs)
+  }
+
+  #refuseStalledReads(): void {
+    const cause = this.diskError ?? this.applyError
+    if (cause !== null && this.#role !== 'leader' && this.hasLeader) this.reads.refuseStalled(cause)
   }
 
   #retryWrites(): void {

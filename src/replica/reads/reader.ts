@@ -20,6 +20,11 @@ type Options<Machine extends StateMachine> = Pick<
   'name' | 'machine' | 'settings' | 'ticks' | 'history' | 'readGate'
 >
 
+/** Marks a read whose caller can ask the leader instead. A symbol, so that no option of a program sets it. */
+export const fallback = Symbol('fallback')
+
+type QueueOptions = ReadOptions & { readonly [fallback]?: true }
+
 /** Linearizable reads that are made together. For each position, `resolve` or `reject` is called once. */
 export interface ReadBatch<Machine, Value> {
   readonly count: number
@@ -38,8 +43,8 @@ export class Reader<Machine extends StateMachine> {
     this.#loop = loop
   }
 
-  /** See Replica.read. */
-  read<Value>(query: Query<Machine, Value>, options: ReadOptions): Promise<Awaited<Value>> {
+  /** See Replica.read and Replica.readUnlessStalled. */
+  read<Value>(query: Query<Machine, Value>, options: QueueOptions): Promise<Awaited<Value>> {
     if (options.forward === true) {
       const { timeoutMs = this.#options.settings.requestTimeoutMs } = options
       const once = { ...options, timeoutMs, forward: false }
@@ -85,7 +90,7 @@ export class Reader<Machine extends StateMachine> {
 
   #read<Value>(
     query: Query<Machine, Value>,
-    options: ReadOptions,
+    options: QueueOptions,
     add: (request: ReadRequest) => void,
   ): Promise<Awaited<Value>> {
     return new Promise((resolve, reject) => {
@@ -98,6 +103,7 @@ export class Reader<Machine extends StateMachine> {
         deadlineMs: this.#deadline(options),
         signal: options.signal,
         anywhere: options.anywhere ?? false,
+        hasFallback: options[fallback] === true,
         serve: (appliedIndex) => {
           try {
             resolve(query(this.#options.machine, appliedIndex) as Awaited<Value>)

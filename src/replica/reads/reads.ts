@@ -3,6 +3,7 @@ import { Fifo } from '../../base/fifo.js'
 import type { LogIndex } from '../../base/ids.js'
 import { sliceMs } from '../../base/timers.js'
 import type { ReadState } from '../../raft/ready.js'
+import { stalledRead } from './stalled-read.js'
 
 /** A read: told once, when the state machine has applied enough, or that it will not be served. */
 export interface ReadRequest {
@@ -10,6 +11,8 @@ export interface ReadRequest {
   readonly signal: AbortSignal | undefined
   /** Whether a follower may serve it, by asking its leader. */
   readonly anywhere: boolean
+  /** Whether its caller can ask the leader instead: see `refuseStalled`. */
+  readonly hasFallback?: boolean
   /** Runs between two batches of the state machine. */
   serve(appliedIndex: LogIndex): void
   reject(error: ClustorError): void
@@ -32,6 +35,10 @@ class PendingRead {
 
   get isOpen(): boolean {
     return this.#request !== null
+  }
+
+  get hasFallback(): boolean {
+    return this.#request?.hasFallback === true
   }
 
   listen(onAbort: () => void): void {
@@ -185,12 +192,17 @@ export class ReadQueue {
   expire(nowMs: number): void {
     if (this.#pendingCount === 0) return
     const late = [...this.#all()].filter(({ deadlineMs }) => deadlineMs <= nowMs)
-    this.#rejectAll(
+    this.#remove(
       late,
       () => new ClustorError('ERR_TIMEOUT', 'the read was not served before its deadline'),
     )
-    this.#waiting = this.#waiting.filter(({ isOpen }) => isOpen)
-    this.#indexed = this.#indexed.filter(({ read }) => read.isOpen)
+  }
+
+  /** Fails the reads that have a fallback, because this follower cannot catch up. */
+  refuseStalled(cause: ClustorError): void {
+    if (this.#pendingCount === 0) return
+    const refused = [...this.#all()].filter(({ hasFallback }) => hasFallback)
+    this.#remove(refused, () => stalledRead(cause))
   }
 
   /** Fails everything. */
@@ -226,6 +238,12 @@ export class ReadQueue {
     for (const reads of this.#rounds.values()) yield* reads
     for (const { reads } of this.#confirmed) yield* reads
     for (const { read } of this.#indexed) yield read
+  }
+
+  #remove(reads: readonly PendingRead[], error: () => ClustorError): void {
+    this.#rejectAll(reads, error)
+    this.#waiting = this.#waiting.filter(({ isOpen }) => isOpen)
+    this.#indexed = this.#indexed.filter(({ read }) => read.isOpen)
   }
 
   /** They share one error: making one costs more than a read. */

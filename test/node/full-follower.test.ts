@@ -1,0 +1,99 @@
+/** Calls through a node whose disk is full, while the other two nodes can serve them. */
+import { test } from '../sim/world/virtual-test.js'
+
+import { randomBytes } from 'node:crypto'
+import { rmSync } from 'node:fs'
+import type { ExecutionContext } from 'ava'
+
+import { defineMachine } from '../../src/index.js'
+import type { Node } from '../../src/index.js'
+import { defineDatabase, sqlClient } from '../../src/sqlite.js'
+import { until } from '../../src/testing.js'
+import { Crowd } from '../cluster/crowd.js'
+import { currentWorld } from '../sim/world/runtime/world.js'
+
+const shop = defineDatabase({
+  migrations: [{ name: 'schema', sql: 'CREATE TABLE notes (text TEXT)' }],
+  commands: {
+    add: (db, text: string) => void db.prepare('INSERT INTO notes VALUES (?)').run(text),
+  },
+  queries: { count: (db) => db.prepare('SELECT count(*) AS n FROM notes').get()!['n'] },
+})
+
+const tally = defineMachine({
+  initial: () => ({ count: 0 }),
+  commands: { add: (state, _text: string) => void ++state.count },
+  queries: { count: (state) => state.count },
+})
+
+const briefly = { timeoutMs: 5_000 }
+const missedCount = 6
+
+/** As a service does it for each request. */
+const handles = {
+  shop: (node: Node) => node.replicate('tenant', shop, briefly),
+  tally: (node: Node) => node.replicate('tenant', tally, briefly),
+}
+
+const isBehind = (crowd: Crowd): boolean =>
+  crowd.status('n3', 'tenant')!.appliedIndex < crowd.status('n1', 'tenant')!.appliedIndex
+
+/** Fills the disk of n3, and writes more to a tenant than n3 can store. */
+async function leaveBehind(t: ExecutionContext, kind: keyof typeof handles) {
+  const crowd = await Crowd.start(t, { machines: { shop, tally } })
+  await crowd.on('n1', async (node) => void (await handles[kind](node)))
+  await crowd.lead('tenant', 'n1')
+  await until(() => !isBehind(crowd))
+  const { disk } = currentWorld()!.locate('/machines/n3/data')
+  rmSync('/machines/n3/data/.reserve', { force: true })
+  disk.fill(0)
+  await crowd.on('n1', async (node) => {
+    const { commands } = await handles[kind](node)
+    for (let written = 0; written < missedCount; written++)
+      await commands.add(randomBytes(200_000).toString('hex'))
+  })
+  return { crowd, disk }
+}
+
+for (const kind of ['shop', 'tally'] as const) {
+  test(`a node with a full disk opens, writes and reads a partition through its leader (${kind})`, async (t) => {
+    const { crowd, disk } = await leaveBehind(t, kind)
+    const addAndCount = () =>
+      crowd.on('n3', async (node) => {
+        const { commands, queries } = await handles[kind](node)
+        await commands.add('small', briefly)
+        return queries.count(undefined, briefly)
+      })
+
+    t.is(await addAndCount(), missedCount + 1)
+    t.true(isBehind(crowd))
+
+    await crowd.lead('tenant', 'n2')
+    t.is(await addAndCount(), missedCount + 2)
+
+    await crowd.stop('n3')
+    await crowd.open('n3')
+    t.is(await addAndCount(), missedCount + 3)
+
+    disk.free()
+    t.is(await addAndCount(), missedCount + 4)
+    await until(() => !isBehind(crowd))
+  })
+}
+
+test('a node with a full disk runs SQL through the leader', async (t) => {
+  const { crowd } = await leaveBehind(t, 'shop')
+  const count = 'SELECT count(*) AS n FROM notes'
+
+  const counts = await crowd.on('n3', async (node) => {
+    const client = sqlClient(await handles.shop(node))
+    const alone = await client.execute(count)
+    const transaction = await client.transaction('read')
+    const inTransaction = await transaction.execute(count)
+    await transaction.commit()
+    return [alone, inTransaction].map(({ rows }) => rows[0]!['n'])
+  })
+
+  t.deepEqual(counts, [missedCount, missedCount])
+  t.true(isBehind(crowd))
+})
