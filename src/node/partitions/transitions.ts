@@ -70,6 +70,7 @@ interface States {
 }
 
 interface Events {
+  /** A new request fails with "open already" before this event, unless the partition is absent or has failed to open. */
   want: { readonly requester: Requester }
   'cluster-found': object
   /** The attempt cannot go on before the peers have accepted a rollback, or have released a lost log. */
