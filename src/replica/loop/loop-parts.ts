@@ -61,7 +61,8 @@ export interface LoopParts {
   changed(): void
   /** Hear of offers of snapshots, to this replica and from it, and of one that was received and is of no use; undefined without
    *  a place for snapshots. */
-  transfers(): Pick<SnapshotTransfers, 'offered' | 'passedOver' | 'offering'> | undefined
+  transfers():
+    Pick<SnapshotTransfers, 'offered' | 'passedOver' | 'offering' | 'diskError'> | undefined
   /** Gives the state machine the snapshot behind which the log begins from now on.
    *  @returns the replicas that had left the partition. */
   install(snapshot: SnapshotDescription): Promise<readonly ReplicaId[]>

@@ -471,7 +471,7 @@ export class ReplicaLoop {
   }
 
   #refuseStalledReads(): void {
-    const cause = this.diskError ?? this.applyError
+    const cause = this.diskError ?? this.applyError ?? this.#parts.transfers()?.diskError ?? null
     if (cause !== null && this.#role !== 'leader' && this.hasLeader) this.reads.refuseStalled(cause)
   }
 

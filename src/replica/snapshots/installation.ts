@@ -80,6 +80,11 @@ export class Installation {
     return this.#offer !== null && isNoSpaceCode(this.#lastError?.code)
   }
 
+  /** Why this node's disk has refused the snapshot; null once it stores a chunk again. */
+  get diskError(): ClustorError | null {
+    return this.#isDiskError ? this.#lastError : null
+  }
+
   /** Null while none is under way. */
   status(): TransferStatus | null {
     if (this.#offer === null) return null
@@ -88,7 +93,7 @@ export class Installation {
     const { bytes, totalBytes } = this.#incoming?.progress ?? { bytes: 0, totalBytes: 0 }
     const index = this.#incoming?.snapshot.index ?? snapshot.index
     const lastError = this.#lastError?.message ?? null
-    const isDiskError = lastError !== null && this.#isDiskError
+    const isDiskError = this.diskError !== null
     return { index, from, bytes, totalBytes, lastError, ...(isDiskError && { isDiskError }) }
   }
 
@@ -172,8 +177,9 @@ export class Installation {
       const known = manifest.content_hash === begun ? this.#incoming : null
       const incoming = known ?? (await this.#store.receive(manifest))
       this.#incoming = incoming
-      this.#lastError = null
-      return await fetchMissing(source, incoming)
+      // A connection that works says nothing about the disk.
+      if (!this.#isDiskError) this.#lastError = null
+      return await fetchMissing(source, incoming, () => (this.#lastError = null))
     } finally {
       source.close()
     }
@@ -191,12 +197,16 @@ export class Installation {
   }
 }
 
+/** @param onStored is called after each chunk. */
 export async function fetchMissing(
   source: PieceSource,
   incoming: IncomingSnapshot,
+  onStored?: () => void,
 ): Promise<StoredSnapshot> {
   const missing = [...incoming.missing]
-  const fetching = Array.from({ length: chunksUnderWay }, () => fetch(source, incoming, missing))
+  const fetching = Array.from({ length: chunksUnderWay }, () =>
+    fetch(source, incoming, missing, onStored),
+  )
   // Nothing writes any more when the next attempt begins.
   const failed = (await Promise.allSettled(fetching)).find(isRejected)
   if (failed !== undefined) throw failed.reason
@@ -210,6 +220,7 @@ async function fetch(
   source: PieceSource,
   incoming: IncomingSnapshot,
   missing: number[],
+  onStored: (() => void) | undefined,
 ): Promise<void> {
   // The next chunk travels while this one is written.
   let writing = Promise.resolve()
@@ -217,7 +228,7 @@ async function fetch(
     for (let next = missing.shift(); next !== undefined; next = missing.shift()) {
       const bytes = await source.piece(next + 1)
       await holdDuring(bytes, () => writing)
-      writing = incoming.put(next, bytes)
+      writing = incoming.put(next, bytes).then(onStored)
       writing.catch(() => undefined)
     }
   } finally {

@@ -1,4 +1,5 @@
 import { messageOf } from '../../base/errors.js'
+import type { ClustorError } from '../../base/errors.js'
 import type { LogIndex, ReplicaId } from '../../base/ids.js'
 import { asIndex } from '../../base/ids.js'
 import { holdDuring } from '../../os/lent-bytes.js'
@@ -85,6 +86,11 @@ export class SnapshotTransfers {
   /** Whether that transfer found the disk full. */
   get lacksSpace(): boolean {
     return this.#installation.lacksSpace
+  }
+
+  /** See Installation.diskError. */
+  get diskError(): ClustorError | null {
+    return this.#installation.diskError
   }
 
   /** Who pulls a snapshot needs the entries behind it: the log is not cut beyond this one. */
