@@ -40,11 +40,14 @@ export interface OwnClusterLock extends ClusterLock {
   describe(holder: string): Promise<void>
 }
 
+/** The method by which a node waits until it can use a partition. */
+export const readyFor = Symbol('readyFor')
+
 /** A node or a client. */
 export interface LockHost {
   readonly cluster: Pick<ClusterAdministration, 'partitions' | 'createPartition'>
   keyValue(partition: string): KeyValueClient
-  ready?(): Promise<void>
+  [readyFor]?(partition: string): Promise<void>
 }
 
 export const lockPartition = 'clustor-locks'
@@ -115,7 +118,7 @@ export async function readLockHolder(
 
 /** Creates the partition of the locks if the cluster lacks it. @throws as `createPartition`. */
 export async function openLockStore(host: LockHost): Promise<KeyValueClient> {
-  await host.ready?.()
+  await host[readyFor]?.(lockPartition)
   const exists = (await host.cluster.partitions()).some(
     ({ partition, machine }) => partition === lockPartition && machine === lockMachine,
   )

@@ -3,7 +3,7 @@ import { isMainThread } from 'node:worker_threads'
 
 import type { MachineFactory, StateMachine } from '../apply/state-machine.js'
 import { ClustorError } from '../base/errors.js'
-import { acquireClusterLock, runWithLock } from '../client/cluster-lock.js'
+import { acquireClusterLock, readyFor, runWithLock } from '../client/cluster-lock.js'
 import type { HeldLock, WithLockOptions } from '../client/cluster-lock.js'
 import { checkClusterRequest } from '../client/cluster-requests.js'
 import { administrationCalls } from '../control-plane/administration.js'
@@ -221,6 +221,14 @@ export class Node {
    *  @throws what a partition could not be opened with; ERR_CLOSED when the node closes. */
   ready(): Promise<void> {
     return recordingFailure(this.#parts.base, this.#parts.cluster.reconciler.ready())
+  }
+
+  /** @internal As `ready`, but another partition that cannot open is no reason to fail. */
+  [readyFor](partition: string): Promise<void> {
+    const { base, cluster } = this.#parts
+    const { reconciler } = cluster
+    const ready = reconciler.ready().catch(() => reconciler.readyForCalls(partition))
+    return recordingFailure(base, ready)
   }
 
   /** Takes other keys for all partitions, those opened later included: the next write of each begins a segment under the

@@ -3,6 +3,7 @@ import { test } from '../sim/world/virtual-test.js'
 
 import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
+import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
 import { defineMachine } from '../../src/index.js'
@@ -10,6 +11,7 @@ import type { Node } from '../../src/index.js'
 import { defineDatabase, sqlClient } from '../../src/sqlite.js'
 import { until } from '../../src/testing.js'
 import { Crowd } from '../cluster/crowd.js'
+import type { Disk } from '../sim/world/runtime/disk.js'
 import { currentWorld } from '../sim/world/runtime/world.js'
 
 const shop = defineDatabase({
@@ -38,15 +40,20 @@ const handles = {
 const isBehind = (crowd: Crowd): boolean =>
   crowd.status('n3', 'tenant')!.appliedIndex < crowd.status('n1', 'tenant')!.appliedIndex
 
+function fillDisk(leftBytes: number): Disk {
+  const { disk } = currentWorld()!.locate('/machines/n3/data')
+  rmSync('/machines/n3/data/.reserve', { force: true })
+  disk.fill(leftBytes)
+  return disk
+}
+
 /** Fills the disk of n3, and writes more to a tenant than n3 can store. */
 async function leaveBehind(t: ExecutionContext, kind: keyof typeof handles) {
   const crowd = await Crowd.start(t, { machines: { shop, tally } })
   await crowd.on('n1', async (node) => void (await handles[kind](node)))
   await crowd.lead('tenant', 'n1')
   await until(() => !isBehind(crowd))
-  const { disk } = currentWorld()!.locate('/machines/n3/data')
-  rmSync('/machines/n3/data/.reserve', { force: true })
-  disk.fill(0)
+  const disk = fillDisk(0)
   await crowd.on('n1', async (node) => {
     const { commands } = await handles[kind](node)
     for (let written = 0; written < missedCount; written++)
@@ -96,4 +103,62 @@ test('a node with a full disk runs SQL through the leader', async (t) => {
 
   t.deepEqual(counts, [missedCount, missedCount])
   t.true(isBehind(crowd))
+})
+
+test('a node that has no room for a snapshot reads through the leader, and keeps saying why', async (t) => {
+  const notes = defineMachine({
+    initial: () => ({ texts: [] as string[] }),
+    commands: { add: (state, text: string) => void state.texts.push(text) },
+    queries: { count: (state) => state.texts.length },
+  })
+  const crowd = await Crowd.start(t, { machines: { notes }, logKeepBytes: 0 })
+  const open = (node: Node) => node.replicate('tenant', notes, briefly)
+  await crowd.on('n3', async (node) => void (await open(node)))
+  await crowd.stop('n3')
+  await crowd.on('n1', async (node) => {
+    const { commands } = await open(node)
+    for (let written = 0; written < 40; written++)
+      await commands.add(randomBytes(200_000).toString('hex'))
+  })
+  await pause(10_000)
+  for (const name of crowd.names) {
+    await crowd.on(name, async (node) => {
+      await node.partition('tenant')!.snapshot()
+      await node.partition('tenant')!.compact()
+    })
+  }
+  const disk = fillDisk(6 * 2 ** 20)
+  await crowd.open('n3')
+  const transferError = () => crowd.status('n3', 'tenant')?.snapshots?.incoming?.lastError ?? null
+  await until(transferError)
+
+  t.is(await crowd.on('n3', async (node) => (await open(node)).queries.count()), 40)
+  const errors = new Set<string | null>()
+  for (let looked = 0; looked < 500; looked++) errors.add(await pause(2).then(transferError))
+  t.false(errors.has(null))
+
+  disk.free()
+  await until(() => !isBehind(crowd))
+  t.is(transferError(), null)
+})
+
+test('a node that has no room for new replicas creates and uses partitions and locks', async (t) => {
+  const crowd = await Crowd.start(t, { machines: { shop, tally } })
+  // Placement skips a node whose disk is full, but its last measurement is still the one from before.
+  await crowd.on('n3', async (node) => void (await node.replicate('earlier', tally)))
+  await until(() => crowd.status('n3', 'earlier')?.appliedIndex)
+  const disk = fillDisk(64 * 1024)
+
+  const outcomes = await crowd.on('n3', async (node) => {
+    const { commands, queries } = await handles.shop(node)
+    await commands.add('first', briefly)
+    const count = await queries.count(undefined, briefly)
+    return [count, await node.withLock('job', () => 'held', briefly)]
+  })
+
+  t.deepEqual(outcomes, [1, 'held'])
+  t.is(crowd.status('n3', 'tenant'), undefined)
+  t.is(crowd.status('n1', 'tenant')!.configuration.incoming.length, 3)
+  disk.free()
+  await until(() => !isBehind(crowd), { timeoutMs: 60_000 })
 })

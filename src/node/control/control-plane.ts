@@ -1,7 +1,7 @@
 import { createHash, randomUUID } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
 
-import { ClustorError } from '../../base/errors.js'
+import { ClustorError, isNoSpaceCode } from '../../base/errors.js'
 import { asReplica } from '../../base/ids.js'
 import type { ReplicaId } from '../../base/ids.js'
 import type { NodeConfig } from '../../config/node-config.js'
@@ -177,6 +177,19 @@ export class ControlPlane {
       await this.#following
     await this.#keeper.settled(partition)
     await this.#ports.host.supervisor.settled(partition)
+  }
+
+  /** As `ready` for one partition, but calls need not wait for a replica that has no room, if the others are a majority.
+   *  @returns whether the partition is left to them. */
+  async readyForCalls(partition: string): Promise<boolean> {
+    try {
+      await this.ready(partition)
+      return false
+    } catch (error) {
+      const hasNoRoom = error instanceof ClustorError && isNoSpaceCode(error.code)
+      if (hasNoRoom && this.#ports.authority.holdersOf(partition).length > 2) return true
+      throw error
+    }
   }
 
   async close(): Promise<void> {

@@ -343,7 +343,7 @@ export class PartitionOperations {
     return registerWithOwnDirectory(change.name, registrar, () => control.decide(change, options))
   }
 
-  /** Resolves when a majority follows a leader, and the partition is open here if it is to be. */
+  /** Resolves when a majority follows a leader, and the partition is open here if it is to be and has room. */
   async #untilLed(name: string, { timeoutMs }: AdministrationOptions): Promise<void> {
     const { leaderCalls, host, members } = this.#ports
     const control = this.control()
@@ -352,9 +352,16 @@ export class PartitionOperations {
     if (this.#ports.authority.holdersOf(name).some(({ replica }) => replica === members.self)) {
       const missing = (): string =>
         host.get(name) === undefined ? `is not open on ${members.own.node}` : 'has no leader'
+      let isLeftToOthers = false
+      // After any other failure, the replica may still open in time.
+      control.readyForCalls(name).then(
+        (isLeft) => (isLeftToOthers = isLeft),
+        () => undefined,
+      )
       await until(
         // One that was deleted a moment ago may still be open under the name.
         () => {
+          if (isLeftToOthers) return true
           host.sleepers.beginWake(name, 'work')
           return (
             members.held[name] === this.#ports.authority.partition(name)?.created &&

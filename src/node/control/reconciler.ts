@@ -97,19 +97,28 @@ export class Reconciler {
   }
 
   /** See Node.ready. @param partition the only one to wait for, besides `_control`. */
-  async ready(partition?: string): Promise<void> {
-    const { membership, plane } = this.#ports
-    try {
-      await this.#started
-      await plane?.ready(partition)
-    } catch (error) {
-      throw membership.halted ?? error
-    }
-    if (membership.halted !== null) throw membership.halted
+  ready(partition?: string): Promise<void> {
+    return this.#afterStart((plane) => plane.ready(partition))
+  }
+
+  /** See ControlPlane.readyForCalls. */
+  readyForCalls(partition: string): Promise<void> {
+    return this.#afterStart((plane) => plane.readyForCalls(partition))
   }
 
   async close(): Promise<void> {
     await this.#ports.plane?.close()
+  }
+
+  async #afterStart(wait: (plane: ControlPlane) => Promise<unknown>): Promise<void> {
+    const { membership, plane } = this.#ports
+    try {
+      await this.#started
+      if (plane !== null) await wait(plane)
+    } catch (error) {
+      throw membership.halted ?? error
+    }
+    if (membership.halted !== null) throw membership.halted
   }
 
   async #start(): Promise<void> {

@@ -60,7 +60,7 @@ export interface TypedPartitionPorts {
   readonly machines: Machines | undefined
   readonly host: PartitionHost
   readonly authority: Authority
-  readonly reconciler: Pick<Reconciler, 'ready'>
+  readonly reconciler: Pick<Reconciler, 'ready' | 'readyForCalls'>
   readonly operations: Pick<
     ClusterAdministration,
     'createPartition' | 'partitions' | 'compareReplicas' | 'transferLeadership'
@@ -270,7 +270,7 @@ export class TypedPartitions {
   /** @returns what the partition runs. */
   async #open(name: string, kinds: readonly string[], replicas?: number): Promise<Activation> {
     const { authority, reconciler, operations, forwarder } = this.#ports
-    await reconciler.ready(name)
+    await reconciler.readyForCalls(name)
     const known = authority.partition(name)?.machine
     if (known === undefined) {
       const request = { partition: name, machine: kinds[0] ?? '' }
