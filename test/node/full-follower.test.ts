@@ -14,17 +14,19 @@ import { Crowd } from '../cluster/crowd.js'
 import type { Disk } from '../sim/world/runtime/disk.js'
 import { currentWorld } from '../sim/world/runtime/world.js'
 
+const count = 'SELECT count(*) AS n FROM notes'
+
 const shop = defineDatabase({
   migrations: [{ name: 'schema', sql: 'CREATE TABLE notes (text TEXT)' }],
   commands: {
     add: (db, text: string) => void db.prepare('INSERT INTO notes VALUES (?)').run(text),
   },
-  queries: { count: (db) => db.prepare('SELECT count(*) AS n FROM notes').get()!['n'] },
+  queries: { count: (db) => (db.prepare(count).get() as { n: number }).n },
 })
 
 const tally = defineMachine({
   initial: () => ({ count: 0 }),
-  commands: { add: (state, _text: string) => void ++state.count },
+  commands: { add: (state, _text: string) => ++state.count },
   queries: { count: (state) => state.count },
 })
 
@@ -50,7 +52,7 @@ function fillDisk(leftBytes: number): Disk {
 /** Fills the disk of n3, and writes more to a tenant than n3 can store. */
 async function leaveBehind(t: ExecutionContext, kind: keyof typeof handles) {
   const crowd = await Crowd.start(t, { machines: { shop, tally } })
-  await crowd.on('n1', async (node) => void (await handles[kind](node)))
+  await crowd.on('n1', (node): Promise<unknown> => handles[kind](node))
   await crowd.lead('tenant', 'n1')
   await until(() => !isBehind(crowd))
   const disk = fillDisk(0)
@@ -90,7 +92,6 @@ for (const kind of ['shop', 'tally'] as const) {
 
 test('a node with a full disk runs SQL through the leader', async (t) => {
   const { crowd } = await leaveBehind(t, 'shop')
-  const count = 'SELECT count(*) AS n FROM notes'
 
   const counts = await crowd.on('n3', async (node) => {
     const client = sqlClient(await handles.shop(node))
@@ -113,7 +114,7 @@ test('a node that has no room for a snapshot reads through the leader, and keeps
   })
   const crowd = await Crowd.start(t, { machines: { notes }, logKeepBytes: 0 })
   const open = (node: Node) => node.replicate('tenant', notes, briefly)
-  await crowd.on('n3', async (node) => void (await open(node)))
+  await crowd.on('n3', open)
   await crowd.stop('n3')
   await crowd.on('n1', async (node) => {
     const { commands } = await open(node)
@@ -145,15 +146,15 @@ test('a node that has no room for a snapshot reads through the leader, and keeps
 test('a node that has no room for new replicas creates and uses partitions and locks', async (t) => {
   const crowd = await Crowd.start(t, { machines: { shop, tally } })
   // Placement skips a node whose disk is full, but its last measurement is still the one from before.
-  await crowd.on('n3', async (node) => void (await node.replicate('earlier', tally)))
+  await crowd.on('n3', (node) => node.replicate('earlier', tally))
   await until(() => crowd.status('n3', 'earlier')?.appliedIndex)
   const disk = fillDisk(64 * 1024)
 
   const outcomes = await crowd.on('n3', async (node) => {
     const { commands, queries } = await handles.shop(node)
     await commands.add('first', briefly)
-    const count = await queries.count(undefined, briefly)
-    return [count, await node.withLock('job', () => 'held', briefly)]
+    const found = await queries.count(undefined, briefly)
+    return [found, await node.withLock('job', () => 'held', briefly)]
   })
 
   t.deepEqual(outcomes, [1, 'held'])

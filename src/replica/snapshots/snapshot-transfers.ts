@@ -88,7 +88,7 @@ export class SnapshotTransfers {
     return this.#installation.lacksSpace
   }
 
-  /** See Installation.diskError. */
+  /** @internal See Installation.diskError. */
   get diskError(): ClustorError | null {
     return this.#installation.diskError
   }
