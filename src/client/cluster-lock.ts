@@ -4,6 +4,7 @@ import { hostname } from 'node:os'
 import { ClustorError, messageOf } from '../base/errors.js'
 import { invalidArgument } from '../base/values.js'
 import type { ClusterAdministration } from '../control-plane/administration.js'
+import { forCalls } from '../control-plane/for-calls.js'
 import { onAbort } from '../key-value/calls.js'
 import type { KeyValueClient } from '../key-value/client.js'
 import { limitWaiting, queuePrefix } from '../key-value/lock.js'
@@ -123,7 +124,12 @@ export async function openLockStore(host: LockHost): Promise<KeyValueClient> {
     ({ partition, machine }) => partition === lockPartition && machine === lockMachine,
   )
   if (!exists) {
-    const request = { partition: lockPartition, machine: lockMachine, replicas: everyNode }
+    const request = {
+      partition: lockPartition,
+      machine: lockMachine,
+      replicas: everyNode,
+      [forCalls]: true,
+    }
     await host.cluster.createPartition(request)
   }
   return host.keyValue(lockPartition)

@@ -163,3 +163,18 @@ test('a node that has no room for new replicas creates and uses partitions and l
   disk.free()
   await until(() => !isBehind(crowd), { timeoutMs: 60_000 })
 })
+
+test('a node that cannot even note a new partition uses it, while createPartition waits', async (t) => {
+  const crowd = await Crowd.start(t, { machines: { shop, tally } })
+  const disk = fillDisk(0)
+
+  const outcomes = await crowd.on('n3', async (node) => {
+    const { commands } = await node.replicate('tenant', tally, { ...briefly, replicas: 0 })
+    const used = [await commands.add('first'), await node.withLock('job', () => 'held', briefly)]
+    setTimeout(() => disk.free(), 12_000)
+    await node.cluster.createPartition({ partition: 'own', machine: 'tally', replicas: 0 })
+    return [...used, node.partition('own')?.name]
+  })
+
+  t.deepEqual(outcomes, [1, 'held', 'own'])
+})

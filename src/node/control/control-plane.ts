@@ -40,6 +40,7 @@ import type { UnusedCopies } from '../replicas/unused-copies.js'
 import type { LeaderCalls } from './leader-calls.js'
 import { firstEpoch } from '../members/log-epoch.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
+import { failureIn } from '../partitions/transitions.js'
 import type { Partition } from '../../replica/replica.js'
 import { ProofCoordinator } from '../proofs/proof-coordinator.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
@@ -179,17 +180,24 @@ export class ControlPlane {
     await this.#ports.host.supervisor.settled(partition)
   }
 
-  /** As `ready` for one partition, but calls need not wait for a replica that has no room, if the others are a majority.
-   *  @returns whether the partition is left to them. */
-  async readyForCalls(partition: string): Promise<boolean> {
+  /** As `ready` for one partition, but it does not fail for one that `isLeftToOthers`. */
+  async readyForCalls(partition: string): Promise<void> {
     try {
       await this.ready(partition)
-      return false
     } catch (error) {
-      const hasNoRoom = error instanceof ClustorError && isNoSpaceCode(error.code)
-      if (hasNoRoom && this.#ports.authority.holdersOf(partition).length > 2) return true
-      throw error
+      if (!this.isLeftToOthers(partition)) throw error
     }
+  }
+
+  /** Whether this node has no room to open its replica, and the other replicas are a majority without it. */
+  isLeftToOthers(partition: string): boolean {
+    const { host, authority } = this.#ports
+    const state = host.supervisor.get(partition)?.state
+    const error =
+      state === undefined
+        ? (this.#keeper.failureOf(partition) ?? this.#followError)
+        : failureIn(state)?.error
+    return isNoSpaceCode(error?.code) && authority.holdersOf(partition).length > 2
   }
 
   async close(): Promise<void> {

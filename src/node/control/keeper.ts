@@ -74,6 +74,11 @@ export class Keeper {
     return this.#wanted.get(name)
   }
 
+  /** Why the last step on a partition's directory has failed. */
+  failureOf(name: string): ClustorError | undefined {
+    return this.#failures.get(name)?.error
+  }
+
   /** Resolves when one partition is as wanted, or else all are. @throws why a directory is not. */
   async settled(partition?: string): Promise<void> {
     await (partition === undefined ? Promise.all(this.#work.values()) : this.#work.get(partition))

@@ -27,6 +27,8 @@ import type { RollbackPlan, Rollbacks } from '../recovery/rollback.js'
 import type { Authority } from './authority.js'
 import { notesOf } from './control-notes.js'
 import type { ControlPlane } from './control-plane.js'
+import { forCalls } from '../../control-plane/for-calls.js'
+import type { ForCalls } from '../../control-plane/for-calls.js'
 import type { CopyCensus } from './copy-census.js'
 import type { LeaderCalls } from './leader-calls.js'
 import type { NodeOverrides } from './node-overrides.js'
@@ -77,6 +79,8 @@ const replicasMax = 7
 /** That a message lists. */
 const namesMax = 20
 const ledTimeoutMs = 30_000
+/** For one question to the leader, while the wait for it goes on. */
+const confirmMs = 1_000
 /** Copies of data take their time. */
 export const longTimeoutMs = 10 * 60_000
 
@@ -343,8 +347,9 @@ export class PartitionOperations {
     return registerWithOwnDirectory(change.name, registrar, () => control.decide(change, options))
   }
 
-  /** Resolves when a majority follows a leader, and the partition is open here if it is to be and has room. */
-  async #untilLed(name: string, { timeoutMs }: AdministrationOptions): Promise<void> {
+  /** Resolves when a majority follows a leader, and the partition is open here if it is to be (but see `forCalls`). */
+  async #untilLed(name: string, options: AdministrationOptions & ForCalls): Promise<void> {
+    const { timeoutMs } = options
     const { leaderCalls, host, members } = this.#ports
     const control = this.control()
     using _awake = host.sleepers.pin(name)
@@ -352,17 +357,16 @@ export class PartitionOperations {
     if (this.#ports.authority.holdersOf(name).some(({ replica }) => replica === members.self)) {
       const missing = (): string =>
         host.get(name) === undefined ? `is not open on ${members.own.node}` : 'has no leader'
-      let isLeftToOthers = false
-      // After any other failure, the replica may still open in time.
-      control.readyForCalls(name).then(
-        (isLeft) => (isLeftToOthers = isLeft),
-        () => undefined,
-      )
+      const isLedElsewhere = (): Promise<boolean> =>
+        leaderCalls.run(name, { call: 'confirm' }, confirmMs).then(
+          () => true,
+          () => false,
+        )
       await until(
         // One that was deleted a moment ago may still be open under the name.
         () => {
-          if (isLeftToOthers) return true
           host.sleepers.beginWake(name, 'work')
+          if (options[forCalls] === true && control.isLeftToOthers(name)) return isLedElsewhere()
           return (
             members.held[name] === this.#ports.authority.partition(name)?.created &&
             (host.get(name)?.status().leader ?? null) !== null

@@ -110,7 +110,7 @@ export class Reconciler {
     await this.#ports.plane?.close()
   }
 
-  async #afterStart(wait: (plane: ControlPlane) => Promise<unknown>): Promise<void> {
+  async #afterStart(wait: (plane: ControlPlane) => Promise<void>): Promise<void> {
     const { membership, plane } = this.#ports
     try {
       await this.#started

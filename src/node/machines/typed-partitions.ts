@@ -9,6 +9,7 @@ import { machineAccessOf } from '../../client/client.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import { readPartitionName } from '../../config/settings.js'
 import type { ClusterAdministration } from '../../control-plane/administration.js'
+import { forCalls } from '../../control-plane/for-calls.js'
 import type { Comparison } from '../../control-plane/comparison.js'
 import { checkedCode, codeOf } from '../../machine/definition.js'
 import { activationOf } from '../../machine/handle.js'
@@ -273,7 +274,7 @@ export class TypedPartitions {
     await reconciler.readyForCalls(name)
     const known = authority.partition(name)?.machine
     if (known === undefined) {
-      const request = { partition: name, machine: kinds[0] ?? '' }
+      const request = { partition: name, machine: kinds[0] ?? '', [forCalls]: true }
       await operations.createPartition({
         ...request,
         ...(replicas !== undefined && { replicas }),
