@@ -3,6 +3,7 @@ import { test } from '../sim/world/virtual-test.js'
 import { renameSync, rmSync, writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 
+import { forceRecovery } from '../../src/index.js'
 import { listBackup } from '../../src/snapshot.js'
 import { until } from '../../src/testing.js'
 import { three } from '../cluster/crowd.js'
@@ -188,5 +189,22 @@ test('tenants without notes are opened in turn, and are served meanwhile', async
   await tenants.write()
   await tenants.untilAtRest()
   t.deepEqual(await tenants.rowCounts(), new Set([2]))
+  t.deepEqual(tenants.shortages, [])
+})
+
+test('after a forced recovery, tenants that wait for a dead node do not hold up the others', async (t) => {
+  const tenants = await CrowdedTenants.start(t)
+  const { crowd, names } = tenants
+  await tenants.untilAtRest()
+  for (const name of three) await crowd.stop(name)
+  for (const partition of ['_control', 'default', ...names])
+    await forceRecovery(`/machines/n1/data/${partition}`)
+  await crowd.open('n1')
+  await crowd.on('n1', (node) => node.ready())
+
+  // Each tenant must be opened once before n2 is gone, and then waits for n3.
+  await crowd.on('n1', ({ cluster }) => cluster.removeNode({ node: 'n2', timeoutMs: 60_000 }))
+
+  t.deepEqual(await tenants.rowCounts(), new Set([1]))
   t.deepEqual(tenants.shortages, [])
 })

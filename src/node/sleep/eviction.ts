@@ -22,7 +22,7 @@ import type { SleepChannel, SleepMessage } from './sleep-messages.js'
 interface EvictionParts {
   readonly channel: SleepChannel
   readonly idle: Pick<IdlePartitions, 'close' | 'wakePeers'>
-  readonly patrol: Pick<Patrol, 'demand' | 'isVisiting'>
+  readonly patrol: Pick<Patrol, 'demand' | 'isVisiting' | 'endVisitsIf'>
 }
 
 /** What is known of one open replica. Its times are monotonic. */
@@ -99,6 +99,7 @@ export class Eviction {
   #poll(): void {
     const { host } = this.#ports
     if (!host.budget.isEnabled) return
+    this.#parts.patrol.endVisitsIf((name) => this.#waitsForAbsentVoters(name))
     this.#makeRoom()
     const nowMs = performance.now()
     if (nowMs < this.#nextSecondMs) return
@@ -254,6 +255,19 @@ export class Eviction {
       // The next use of the file reports the error.
       return null
     }
+  }
+
+  /** Whether a leader could be evicted, and its change of members waits for voters that are down. */
+  #waitsForAbsentVoters(partition: string): boolean {
+    const running = this.#runningOf(partition)
+    if (running === undefined) return false
+    const status = running.replica.status()
+    const verdict = this.#verdictOf(running, status)
+    if (!Array.isArray(verdict) || !verdict.includes('members')) return false
+    const { reconciler, isConnected } = this.#ports
+    const { voters = [] } = reconciler.expected(status) ?? {}
+    const missing = voters.filter((voter) => !status.configuration.incoming.includes(voter))
+    return missing.length > 0 && !missing.some(isConnected)
   }
 
   #verdictOf(

@@ -48,6 +48,8 @@ export class Patrol {
   readonly #alarms = new Map<string, number>()
   /** From when each partition that has other work may be woken; the oldest first. */
   #waiting = new Map<string, number>()
+  /** Those of them that do not merely repeat work which an eviction has left undone. */
+  readonly #untried = new Set<string>()
   /** When each visit began, and each wake for a timer. */
   readonly #visits = new Map<string, number>()
   readonly #timerWakes = new Map<string, number>()
@@ -63,6 +65,7 @@ export class Patrol {
       this.#visits.delete(name)
       this.#timerWakes.delete(name)
       this.#waiting.delete(name)
+      this.#untried.delete(name)
       this.#fresh.add(name)
     })
   }
@@ -85,6 +88,12 @@ export class Patrol {
   isVisiting(name: string): boolean {
     const sinceMs = this.#visits.get(name) ?? this.#timerWakes.get(name) ?? -Infinity
     return performance.now() < sinceMs + visitMsMax
+  }
+
+  /** Ends the visits that cannot go on, if other partitions wait for their first one. */
+  endVisitsIf(isStuck: (name: string) => boolean): void {
+    if (this.#untried.size === 0) return
+    for (const name of this.#visits.keys()) if (isStuck(name)) this.#visits.delete(name)
   }
 
   /** The sleeping partitions whose timers wait for room, and when those were due. */
@@ -120,6 +129,7 @@ export class Patrol {
       if (this.#visits.size >= countMax) return
       if (nowMs < fromMs) continue
       this.#waiting.delete(name)
+      this.#untried.delete(name)
       if (!sleepers.isAsleep(name)) continue
       this.#visits.set(name, nowMs)
       sleepers.beginWake(name, 'work')
@@ -168,7 +178,9 @@ export class Patrol {
       // It has not been opened since the start.
       const created = host.supervisor.get(name)?.spec.created ?? 0
       const rank = (members.self + created) % membersPerVisit
-      if (host.sleepers.isAsleep(name)) this.#waiting.set(name, nowMs + staggerMs * rank)
+      if (!host.sleepers.isAsleep(name)) return
+      this.#waiting.set(name, nowMs + staggerMs * rank)
+      this.#untried.add(name)
       return
     }
     const delayMs = staggerMs * rankOf(members.self, note)
@@ -178,14 +190,15 @@ export class Patrol {
     const checkMs = note.checkedMs + config.options.scrubPassMs
     const isCheckDue = Date.now() >= checkMs
     if (!isCheckDue) this.#surveyed.nextCheckMs = Math.min(this.#surveyed.nextCheckMs, checkMs)
-    if (!this.#waiting.has(name) && (isCheckDue || this.#hasWork(name, note)))
+    const hasChanged = (this.#circumstances.of(name) ?? note.circumstances) !== note.circumstances
+    // An evicted replica's note keeps the earlier circumstances.
+    if (hasChanged && note.owed === undefined) this.#untried.add(name)
+    if (!this.#waiting.has(name) && (isCheckDue || hasChanged || this.#hasWork(name, note)))
       this.#waiting.set(name, nowMs + delayMs)
   }
 
   #hasWork(name: string, note: SleepNote): boolean {
-    const circumstances = this.#circumstances.of(name) ?? note.circumstances
     if (note.distrust !== undefined || note.owed !== undefined) return true
-    if (circumstances !== note.circumstances) return true
     return note.members.some((member) => this.#isAhead(member, name, note))
   }
 
