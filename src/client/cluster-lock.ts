@@ -4,12 +4,12 @@ import { hostname } from 'node:os'
 import { ClustorError, messageOf } from '../base/errors.js'
 import { invalidArgument } from '../base/values.js'
 import type { ClusterAdministration } from '../control-plane/administration.js'
-import { forCalls } from '../control-plane/for-calls.js'
 import { onAbort } from '../key-value/calls.js'
 import type { KeyValueClient } from '../key-value/client.js'
 import { limitWaiting, queuePrefix } from '../key-value/lock.js'
 import type { Lock } from '../key-value/lock.js'
 import { keysOf, refuseUnknown } from '../options/check.js'
+import { forCalls } from './for-calls.js'
 
 /** How `withLock` waits for its lock and holds it. */
 export interface WithLockOptions {
