@@ -23,8 +23,8 @@ export interface Tenant {
 const patiently = { timeoutMs: 20_000 }
 /** A timer that is due later was set after a clock had been an hour ahead. No check waits for it. */
 const timerMsMax = 120_000
-/** With these, a node cannot keep all tenants open. */
-const crowdCount = 12
+/** With these, a node cannot keep all tenants open. A node alone needs no descriptors for peers, so it gets more. */
+const crowdCounts = { alone: 15, withPeers: 12 }
 const definition = tenantAfter(0)
 
 export class Tenants {
@@ -41,6 +41,7 @@ export class Tenants {
   /** Creates them, unless they exist. */
   async create(operator: Operator, random: Random): Promise<void> {
     if (this.all.length > 0) return
+    const crowdCount = crowdCounts[operator.nodes.names.length === 1 ? 'alone' : 'withPeers']
     for (let at = 0; at < 3 + (this.isCrowded ? crowdCount : 0); at++) {
       const isDatabase = at % 3 < 2
       this.all.push({ name: `tenant${at}`, isDatabase, writes: new Set(), timers: new Map() })
