@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 import { test } from '../sim/world/virtual-test.js'
 
+import { pruneBackup, verifyBackup } from '../../src/snapshot.js'
 import { clustor } from '../cluster/command.js'
 import { VirtualNodes } from '../cluster/virtual-nodes.js'
 import { currentWorld } from '../sim/world/runtime/world.js'
@@ -154,3 +155,27 @@ test('a restored cluster is told that it may lack a partition from before the ch
 
   t.regex(stdout + stderr, /partitions, roles and revocations from before the chosen time may be/)
 })
+
+for (const [clock, laterOffsetMs] of [
+  ['is ahead', hourMs],
+  ['began ahead and was corrected', 0],
+] as const) {
+  test(`a backup is pruned to a number of snapshots if the leader's clock ${clock}`, async (t) => {
+    const { nodes, place, setClock, write } = await startNode(t, { offsetMs: hourMs })
+    await write()
+    setClock(laterOffsetMs)
+    await write()
+    const { index } = (await nodes.ask(['n1'], (client) =>
+      client.operate('default', { operation: 'snapshot' }),
+    )) as { index: number }
+    const { index: lastIndex } = await write()
+    const partition = 'default'
+
+    const withPeriod = await pruneBackup(place, { partition, keepSnapshots: 1, keepMs: hourMs })
+    const withoutPeriod = await pruneBackup(place, { partition, keepSnapshots: 1 })
+
+    t.like(withPeriod, [{ deleted: [] }])
+    t.like(withoutPeriod, [{ firstIndex: index, damage: null }])
+    t.like(await verifyBackup(place), [{ snapshots: 1, lastIndex, damage: null }])
+  })
+}

@@ -112,8 +112,11 @@ function retentionOf({ keepMs, keepSnapshots }: PruneOptions): Retention {
     const message = `cannot prune with keepMs ${String(keepMs)} and keepSnapshots ${String(keepSnapshots)}: keepMs must be at least 0, and keepSnapshots a whole number of at least 1`
     throw new ClustorError('ERR_INVALID_ARGUMENT', message)
   }
-  const windowMs = keepMs ?? (keepSnapshots === undefined ? keepMsDefault : 0)
-  return { cutoffMs: Date.now() - windowMs, snapshotCount: keepSnapshots ?? 1 }
+  const windowMs = keepMs ?? (keepSnapshots === undefined ? keepMsDefault : null)
+  const cutoffMs = Date.now() - (windowMs ?? 0)
+  // An empty window would still keep every object whose time is ahead of this machine's clock.
+  const restorableFromMs = windowMs === null ? Infinity : cutoffMs
+  return { restorableFromMs, cutoffMs, snapshotCount: keepSnapshots ?? 1 }
 }
 
 /** `_control` at the start of the retention window and now; null where its backup does not tell. */

@@ -6,7 +6,10 @@ import { lastUploadMs } from './histories.js'
 import type { History } from './histories.js'
 
 export interface Retention {
-  /** Every time from here on stays restorable, milliseconds since 1970. */
+  /** Every time from here on stays restorable, milliseconds since 1970; Infinity if only snapshots are counted. */
+  readonly restorableFromMs: number
+  /** A history that was in use after this time is kept. It is never later than the start of the prune, because a deleted partition
+   *  may be undeleted meanwhile. */
   readonly cutoffMs: number
   /** Snapshots that stay in each history that is kept. */
   readonly snapshotCount: number
@@ -44,14 +47,12 @@ export function isExpired(
 /** The snapshots before which everything may be deleted, the newest first. */
 export function baseCandidates(
   { snapshots, pieces }: History,
-  { cutoffMs, snapshotCount }: Retention,
+  { restorableFromMs, snapshotCount }: Retention,
 ): readonly ArchivedSnapshot[] {
-  const indexAtCutoff = lastIndexOf(pieces.filter(({ storedMs }) => storedMs <= cutoffMs))
+  const indexAtStart = lastIndexOf(pieces.filter(({ storedMs }) => storedMs <= restorableFromMs))
   // Two leaders may each have uploaded a snapshot of the same entry.
   const oldestKeptIndex = [...new Set(snapshots.map(({ index }) => index))].at(-snapshotCount) ?? 0
-  return snapshots
-    .filter(({ index }) => index <= Math.min(indexAtCutoff, oldestKeptIndex))
-    .reverse()
+  return snapshots.filter(({ index }) => index <= Math.min(indexAtStart, oldestKeptIndex)).reverse()
 }
 
 /** Deletes what precedes a snapshot. Older snapshots and the first log object go first: what is left of the log before the oldest
