@@ -278,13 +278,14 @@ test('replicate waits for a replica that is replaced during the call', async (t)
   await using lab = await start(random)
   const node = lab.cluster.node('n2')
   const first = node.partition(partition) as Replica
-  const { read } = Object.getOwnPropertyDescriptors(Replica.prototype)
-  t.teardown(() => Object.defineProperty(Replica.prototype, 'read', read))
+  const { readUnlessStalled: read } = Object.getOwnPropertyDescriptors(Replica.prototype)
+  t.teardown(() => Object.defineProperty(Replica.prototype, 'readUnlessStalled', read))
   // The node's own reads of that replica wait until it is replaced.
-  Replica.prototype.read = async function (this: Replica, ...given: Parameters<Replica['read']>) {
+  type Read = Replica['readUnlessStalled']
+  Replica.prototype.readUnlessStalled = async function (this: Replica, ...given: Parameters<Read>) {
     if (this.digests === first.digests) await until(() => node.partition(partition) !== first)
     return read.value!.apply(this, given)
-  } as Replica['read']
+  } as Read
 
   const [{ queries }, item] = await Promise.all([
     node.replicate(partition, random),

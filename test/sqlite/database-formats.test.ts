@@ -145,6 +145,8 @@ test('a replica that cannot open its file after a conversion is reopened', async
 
   await (await on('n1')).commands.add('later')
   const local = async () => (await on('n3')).queries.all(undefined, { consistency: 'local' })
+  // Until the replica is reopened, the leader answers in its place.
+  await until(() => machineOn(cluster, 'n3').state.file !== file)
   await until(async () => (await local()).length === 2)
   t.is(node.partition('default')?.status().databaseFile?.format, 'checksummed')
 })
