@@ -29,7 +29,8 @@ export function rebalanceAutomatically(ports: AutomaticPorts): void {
     if (control === null || circumstances === null || !isDue) return
     const isWanted = (): boolean => calmCircumstances(ports) === circumstances
     try {
-      await new RebalanceRun(ports, control, { timeoutMs: longTimeoutMs, isWanted }).run()
+      const limits = { timeoutMs: longTimeoutMs, isWanted, needsAllVoters: true }
+      await new RebalanceRun(ports, control, limits).run()
     } catch (error) {
       if (!(error instanceof ClustorError && error.code === 'ERR_ABORTED')) throw error
     } finally {

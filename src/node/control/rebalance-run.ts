@@ -42,6 +42,9 @@ export interface RebalanceLimits {
   readonly timeoutMs: number
   /** Once it returns false, the run fails with ERR_ABORTED. */
   readonly isWanted?: () => boolean
+  /** Transfers a leadership only while every voter stores entries. The target may reach fewer voters than the leader does, and voters
+   *  that store nothing could elect it without letting it commit. A run that repeats would cause that outage again and again. */
+  readonly needsAllVoters?: boolean
 }
 
 /** In the whole cluster, including moves that others have asked for. */
@@ -138,12 +141,20 @@ export class RebalanceRun {
     const { leaderCalls } = this.#ports
     const endMs = performance.now() + readyMs
     try {
-      const { fence } = await leaderCalls.run(partition, { call: 'confirm' }, readyMs)
-      // Another node of this cluster made the answers.
-      if ((fence as Fence).isFrozen) return 'is frozen'
-      for (;;) {
+      for (let firstIndex: number | undefined; ;) {
+        const { fence, commitIndex } = await leaderCalls.run(
+          partition,
+          { call: 'confirm' },
+          readyMs,
+        )
+        // Another node of this cluster made the answers.
+        if ((fence as Fence).isFrozen) return 'is frozen'
+        firstIndex ??= Number(commitIndex)
         const { members } = await leaderCalls.run(partition, { call: 'members' }, readyMs)
-        const late = this.#lateNode(step, readList(members) as readonly MemberRow[])
+        const rows = readList(members) as readonly MemberRow[]
+        const late =
+          this.#lateNode(step, rows) ??
+          this.#stalledVoter(step, rows, Number(commitIndex) - firstIndex)
         if (late === undefined) return null
         if (performance.now() > endMs) return `has a replica on ${late} that has not caught up`
         await pause(lookMs)
@@ -163,6 +174,17 @@ export class RebalanceRun {
     const isHealthy = ({ role, isActive, lagEntries }: MemberRow): boolean =>
       role !== 'learner' && (lagEntries === 0 || (isActive && lagEntries <= lagEntriesMax))
     return needed?.find((node) => !rows.some((row) => row.node === node && isHealthy(row)))
+  }
+
+  /** See `needsAllVoters`. A voter that lacks no more than the entries committed during the check has all the earlier ones. */
+  #stalledVoter(
+    { kind }: RebalanceStep,
+    rows: readonly MemberRow[],
+    committedCount: number,
+  ): string | undefined {
+    if (kind === 'move' || this.#limits.needsAllVoters !== true) return undefined
+    const row = rows.find(({ role, lagEntries }) => role === 'voter' && lagEntries > committedCount)
+    return row && (row.node ?? `replica ${row.replica}`)
   }
 
   /** @returns why it was refused. */
