@@ -7,12 +7,14 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
 import { defineMachine } from '../../src/index.js'
-import type { Node } from '../../src/index.js'
+import type { Node, NodeOptions } from '../../src/index.js'
 import { defineDatabase, sqlClient } from '../../src/sqlite.js'
 import { until } from '../../src/testing.js'
 import { Crowd } from '../cluster/crowd.js'
 import type { Disk } from '../sim/world/runtime/disk.js'
 import { currentWorld } from '../sim/world/runtime/world.js'
+
+type Machines = NodeOptions['machines']
 
 const count = 'SELECT count(*) AS n FROM notes'
 
@@ -50,8 +52,12 @@ function fillDisk(leftBytes: number): Disk {
 }
 
 /** Fills the disk of n3, and writes more to a tenant than n3 can store. */
-async function leaveBehind(t: ExecutionContext, kind: keyof typeof handles) {
+async function leaveBehind(t: ExecutionContext, kind: keyof typeof handles, onFullNode?: Machines) {
   const crowd = await Crowd.start(t, { machines: { shop, tally } })
+  if (onFullNode !== undefined) {
+    await crowd.stop('n3')
+    await crowd.open('n3', { machines: onFullNode })
+  }
   await crowd.on('n1', (node): Promise<unknown> => handles[kind](node))
   await crowd.lead('tenant', 'n1')
   await until(() => !isBehind(crowd))
@@ -89,6 +95,47 @@ for (const kind of ['shop', 'tally'] as const) {
     await until(() => !isBehind(crowd))
   })
 }
+
+test('a query that only the full node has waits for space', async (t) => {
+  const newer = defineMachine({
+    initial: () => ({ count: 0 }),
+    commands: { add: (state, _text: string) => ++state.count },
+    queries: { count: (state) => state.count, doubled: (state) => 2 * state.count },
+  })
+  const { crowd, disk } = await leaveBehind(t, 'tally', { tally: newer })
+  setTimeout(() => disk.free(), 3_000)
+
+  const doubled = await crowd.on('n3', async (node) =>
+    (await node.replicate('tenant', newer)).queries.doubled(undefined, { timeoutMs: 20_000 }),
+  )
+
+  t.is(doubled, 2 * missedCount)
+})
+
+test('an automatic rebalance keeps the leaders while a voter cannot store entries', async (t) => {
+  const crowd = await Crowd.start(t, { machines: { tally }, rebalanceAfterMs: 20_000 })
+  const partitions = ['a', 'b', 'c']
+  const write = (text: string) =>
+    crowd.on('n1', async (node) => {
+      for (const name of partitions) await (await node.replicate(name, tally)).commands.add(text)
+    })
+  const leaders = () => partitions.map((name) => crowd.status('n1', name)!.leader)
+  await write('first')
+  for (const name of partitions) await crowd.lead(name, 'n1')
+  const disk = fillDisk(0)
+  for (let round = 0; round < missedCount; round++)
+    await write(randomBytes(200_000).toString('hex'))
+
+  await pause(50_000)
+  t.deepEqual(leaders(), ['n1', 'n1', 'n1'])
+
+  disk.free()
+  // Healthy voters lack the newest entries too.
+  await until(async () => {
+    await write('more')
+    return new Set(leaders()).size > 1
+  })
+})
 
 test('a node with a full disk runs SQL through the leader', async (t) => {
   const { crowd } = await leaveBehind(t, 'shop')

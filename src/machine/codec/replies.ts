@@ -110,6 +110,9 @@ export function decodeReply(
   })
 }
 
+export const isUnknownCall = (reply: Uint8Array): boolean =>
+  unpackTokens(reply, 0, reply.length)[0] === 'ERR_COMMAND_UNKNOWN'
+
 function isEncodable(value: unknown): boolean {
   try {
     writeValue([], value, 'error', limit)

@@ -9,6 +9,7 @@ import type { Snapshot } from '../../database/runtime/snapshots.js'
 import type { PageTransaction } from '../../database/write-lock/page-transaction.js'
 import type { StepList } from '../../database/statements/steps.js'
 import { unpackData } from '../../database/tasks/sql-operation.js'
+import { isUnknownCall } from '../../machine/codec/replies.js'
 import type {
   LocalWish,
   ReplyPage,
@@ -17,12 +18,15 @@ import type {
 } from '../../machine/entries/sql-partition.js'
 import type { MachineAccess, MachineQueryOptions } from '../../machine/handle.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
+import { isStalledRead } from '../../replica/reads/stalled-read.js'
 import type { Replica } from '../../replica/replica.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
 
 interface Ways<Value> {
   here(machine: TypedMachine): Value | Promise<Value>
   elsewhere(): Value | Promise<Value>
+  /** Used instead of `elsewhere` while the replica cannot catch up. With null, the read waits for the replica. */
+  meanwhile?(): Promise<Value | null>
 }
 
 const faultCodes = ['ERR_CLOSED', 'ERR_UNAVAILABLE', 'ERR_APPLY_FAULT']
@@ -45,6 +49,7 @@ export function localAccess(
       read(replicaOf(), options, {
         here: (machine) => machine.query(request, options.timeoutMs),
         elsewhere: () => remote.query(request, options),
+        meanwhile: () => unlessLocalOnly(remote.query(request, options)),
       }),
     statements: (request, options) => {
       if (request.step !== 'query') return sendToLeader(request, options)
@@ -106,6 +111,17 @@ function isCurrent(replica: Replica | undefined): Promise<boolean> {
   return read(replica, { timeoutMs: confirmationMs }, ways).catch(() => false)
 }
 
+/** @returns null if only this node can run the query: the leader's code lacks it, or its input is too large to send. */
+async function unlessLocalOnly(answer: Promise<Uint8Array>): Promise<Uint8Array | null> {
+  try {
+    const reply = await answer
+    return isUnknownCall(reply) ? null : reply
+  } catch (error) {
+    if (error instanceof ClustorError && error.code === 'ERR_TOO_LARGE') return null
+    throw error
+  }
+}
+
 async function read<Value>(
   replica: Replica | undefined,
   { consistency, timeoutMs, signal, ageMsMax = 0 }: MachineQueryOptions & SqlCallOptions,
@@ -127,7 +143,15 @@ async function read<Value>(
       confirmedMs.set(replica, Math.max(startMs, confirmedMs.get(replica) ?? startMs))
       return ways.here(machine)
     }
-    return await replica.readUnlessStalled(serve, { timeoutMs, signal })
+    try {
+      return await replica.readUnlessStalled(serve, { timeoutMs, signal })
+    } catch (error) {
+      if (ways.meanwhile === undefined || !isStalledRead(error)) throw error
+    }
+    const answer = await ways.meanwhile()
+    if (answer !== null) return answer
+    const leftMs = timeoutMs && Math.max(1, Math.ceil(startMs + timeoutMs - performance.now()))
+    return await replica.read(serve, { timeoutMs: leftMs, signal, forward: true })
   } catch (error) {
     // The partition is being moved away or repaired here, its database has failed, or it cannot catch up.
     if (error instanceof ClustorError && faultCodes.includes(error.code)) return ways.elsewhere()
