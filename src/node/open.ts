@@ -209,6 +209,8 @@ export class NodeParts {
           ? this.administration.probes.fitnessOf(node)
           : 'unfit'
       },
+      isLinked: (from, to) =>
+        this.administration.probes.linksOf(nameOf(from) ?? '').includes(nameOf(to) ?? ''),
     }
   }
 

@@ -25,3 +25,32 @@ test('a node without descriptors does not blame the nodes that it cannot probe',
   t.deepEqual(await blamedAfter('EMFILE'), [])
   t.deepEqual(await blamedAfter('ECONNREFUSED'), ['n2'])
 })
+
+test('a node probes all others while one of them has no descriptors', async (t) => {
+  const others = ['n2', 'n3', 'n4', 'n5']
+  let hear!: (from: string, payload: Buffer) => void
+  let reported: string[] = []
+  const probes = new ClientProbes({
+    node: 'n1',
+    targets: () => others.map((node) => ({ node, address: node })),
+    peers: () => others,
+    channel: (_, listener) => {
+      hear = (from, payload) => listener.receive(from, payload)
+      return {
+        send: (_to, payload) => {
+          reported = Object.keys(JSON.parse(Buffer.from(payload).toString()) as object)
+          return true
+        },
+      }
+    },
+    probe: () => Promise.resolve(null),
+  })
+  const reportedAfter = async (results: object): Promise<string[]> => {
+    hear('n2', Buffer.from(JSON.stringify(results)))
+    await probes.probeDue()
+    return reported
+  }
+
+  t.deepEqual(await reportedAfter({ n2: 'exhausted' }), others)
+  t.deepEqual(await reportedAfter({ n3: 'answers' }), ['n2', 'n3'])
+})

@@ -84,6 +84,28 @@ for (const [name, begin] of Object.entries(faults)) {
   })
 }
 
+test('a leader with no descriptors hands over if only its successor reaches the third voter', async (t) => {
+  const crowd = await start(t)
+  const earlier = await crowd.connect(t, ['n1'])
+  await earlier.keyValue('p').put('key', 'value')
+  crowd.kill('n3')
+  faults['no descriptors'](crowd, 'n1')
+
+  await crowd.open('n3')
+
+  // In a silent partition, n2 would vote for n3.
+  await until(
+    async () => {
+      await earlier.keyValue('p').put('key', 'value')
+      return leaderOf(crowd) === 'n2'
+    },
+    { what: 'a successor', timeoutMs: 20_000 },
+  )
+  const client = await crowd.connect(t)
+  await client.keyValue('p').put('key', 'value')
+  t.is(crowd.status('n1', 'p')!.replacedLeader?.cause, 'uncallable')
+})
+
 test('a rebalance returns no leadership to a node before its client port is back', async (t) => {
   const crowd = await start(t)
   const transfers = async (): Promise<number> => {

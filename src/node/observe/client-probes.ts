@@ -93,14 +93,22 @@ export class ClientProbes {
     const isFailing = results.includes('failing') || results.includes('lost')
     if (isFailing || !this.#exchange.heard.has(node)) return 'unknown'
     // A port that is closed to the other nodes is still better than a process that accepts nobody.
-    const isClosedOnly = results.includes('closed') && this.#shortageCount >= failureCountMin
-    return results.includes('answers') || isClosedOnly ? 'callable' : 'unknown'
+    // So is a node whose own probes show that it has descriptors, if this one cannot hear those who probe it.
+    const isBetter = results.includes('closed') || this.linksOf(node).length > 0
+    const isExhausted = this.#shortageCount >= failureCountMin
+    return results.includes('answers') || (isExhausted && isBetter) ? 'callable' : 'unknown'
+  }
+
+  /** The third nodes that another node has probed, and so is connected to. */
+  linksOf(node: string): string[] {
+    const probed = Object.keys(this.#exchange.heard.get(node) ?? {})
+    return probed.filter((other) => other !== node && other !== this.#ports.node)
   }
 
   /** To be called every second. */
   async probeDue(): Promise<void> {
     const own = this.#ports.node
-    this.#probed = nextInRing(own, this.#ports.targets()).map((target) => {
+    this.#probed = this.#targets().map((target) => {
       const known = this.#probed.find(
         ({ node, address }) => node === target.node && address === target.address,
       )
@@ -122,6 +130,13 @@ export class ClientProbes {
     if (due.length > 0 || this.#probed.length === 0)
       this.#shortageCount = outcomes.includes('unsent') ? this.#shortageCount + 1 : 0
     this.#share()
+  }
+
+  /** A node without descriptors cannot connect to the voters that it has lost. So the others probe all nodes, and it learns who runs. */
+  #targets(): readonly Target[] {
+    const targets = this.#ports.targets()
+    const isAsked = [...this.#exchange.heard].some(([node, of]) => of[node] === 'exhausted')
+    return isAsked ? targets : nextInRing(this.#ports.node, targets)
   }
 
   /** Tells the others of changed results, and takes in theirs. */

@@ -18,6 +18,8 @@ export interface ClientAccess {
   /** Since when no new client can connect to this node; null while one can. */
   outageSinceMs(): number | null
   fitnessOf(replica: ReplicaId): Fitness
+  /** See Surroundings. */
+  isLinked(from: ReplicaId, to: ReplicaId): boolean
 }
 
 export interface ReplacementParts {
@@ -211,6 +213,7 @@ export class LeaderReplacement {
         this.#nowMs - (this.#lostMs.get(replica) ?? -Infinity) >
         settings.electionTimeoutMsMax + deadlineTicks * settings.tickMs,
       fitnessOf: (replica) => clientAccess?.fitnessOf(replica) ?? 'unknown',
+      isLinked: (from, to) => clientAccess?.isLinked(from, to) ?? false,
     }
   }
 

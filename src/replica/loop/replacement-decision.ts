@@ -39,6 +39,8 @@ export interface Surroundings {
   /** Whether no message to it has been lost lately. */
   isReached(replica: ReplicaId): boolean
   fitnessOf(replica: ReplicaId): Fitness
+  /** Whether the node of `from` says that it is connected to the node of `to`. */
+  isLinked(from: ReplicaId, to: ReplicaId): boolean
 }
 
 export type Replacement = { readonly cause: ReplacementCause } & (
@@ -85,10 +87,10 @@ export function decideReplacement(
     return { action: 'hand-over', cause, to: best.id }
   if (recordWaitMs >= syncStallMs && needsUnheardVoter(around))
     return { action: 'fall-silent', cause }
+  const callable = isUncallable ? callableSuccessor(around) : undefined
+  if (callable !== undefined) return { action: 'hand-over', cause: 'uncallable', to: callable.id }
   if (best === undefined || !areMajority(status, (peer) => isLive(peer, status))) return null
   const fitness = best.matchIndex < status.commitIndex ? 'unfit' : around.fitnessOf(best.id)
-  if (isUncallable && fitness === 'callable' && isLive(best, status))
-    return { action: 'hand-over', cause: 'uncallable', to: best.id }
   if (lostMs >= syncStallMs && fitness !== 'unfit' && othersStore)
     return { action: 'planned-hand-over', cause: 'disk-slow', to: best.id }
   return null
@@ -119,6 +121,19 @@ function successors(around: Surroundings): ProgressStatus[] {
   return progress
     .filter((peer) => !peer.learner && peer.id !== id)
     .sort((a, b) => rankOf(b) - rankOf(a) || b.matchIndex - a.matchIndex)
+}
+
+/** The best voter that clients can call and the others can elect. A leader without descriptors cannot connect to a voter again, so the
+ *  successor's links count too. */
+function callableSuccessor(around: Surroundings): ProgressStatus | undefined {
+  const { status } = around
+  return successors(around).find(
+    (successor) =>
+      successor.matchIndex >= status.commitIndex &&
+      isLive(successor, status) &&
+      around.fitnessOf(successor.id) === 'callable' &&
+      areMajority(status, (peer) => isLive(peer, status) || around.isLinked(successor.id, peer.id)),
+  )
 }
 
 /** Whether the leader's disk holds back the entries or the snapshot that a voter lacks. A disk that is only full can be read. */
