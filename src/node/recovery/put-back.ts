@@ -18,7 +18,7 @@ import { copyMachineFiles, copySnapshot, findSnapshot } from './complete-replica
 import type { ForcedRecovery } from './force-recovery.js'
 import type { LedgerCodec } from './ledger-codec.js'
 import { beginHistory } from './new-history.js'
-import { append } from './restore-backup.js'
+import { append } from './append-committed.js'
 
 type PutBackOptions = Pick<InspectOptions, 'keys'>
 

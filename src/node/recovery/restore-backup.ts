@@ -20,14 +20,14 @@ import { countProgress } from '../../snapshot/progress.js'
 import type { LongWork } from '../../snapshot/progress.js'
 import { SnapshotStore } from '../../snapshot/snapshot-store.js'
 import type { StoredSnapshot } from '../../snapshot/stored-snapshot.js'
-import { countWithin, sliceBatch } from '../../wal/frames.js'
+import { sliceBatch } from '../../wal/frames.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import type { LogIdentity } from '../../wal/log-settings.js'
 import { openReplicaLog } from '../../wal/native-replica-log.js'
 import { persist } from '../../wal/replica-log.js'
-import type { FrameBatch, ReplicaLog } from '../../wal/replica-log.js'
 import { keysOf, warnUnknown } from '../../options/check.js'
 import { prepareDataDirectory } from '../common/data-directory.js'
+import { GatheredAppends } from './append-committed.js'
 import { withDirectoryOwner } from './directory-owner.js'
 import { findBackup, findClone } from './find-backup.js'
 import type { FoundBackup } from './find-backup.js'
@@ -262,13 +262,15 @@ async function restoreLog(
     ...(ledgerCodec && { ledgerCodec }),
   })
   try {
+    const appends = new GatheredAppends(log)
     let next = asIndex(startIndex)
     if (snapshot !== null) {
       for (const piece of retained) {
         const count = Math.min(piece.lastIndex, snapshot.index) - next + 1
-        next = await append(log, sliceBatch(await backup.log(piece), next, count))
+        next = await appends.add(sliceBatch(await backup.log(piece), next, count))
         onProgress?.({ step: 'restoring the log', unit: 'entries', done: next - 1, total: index })
       }
+      await appends.flush()
       // Without entries behind the snapshot nothing else tells its term, and terms must not go back.
       const commitIndex = asIndex(snapshot.index)
       await persist(log, {
@@ -281,29 +283,13 @@ async function restoreLog(
       if (isLast && startsWithAbandoned(sliceBatch(frames, asIndex(index), 1), log))
         throw rolledBack(identity.partition, index)
       const count = Math.min(frames.range.lastIndex, index) - next + 1
-      next = await append(log, sliceBatch(frames, next, count))
+      next = await appends.add(sliceBatch(frames, next, count))
       onProgress?.({ step: 'restoring the log', unit: 'entries', done: next - 1, total: index })
     }
+    await appends.flush()
   } finally {
     await log.close()
   }
-}
-
-/** @returns the index behind the entries. */
-export async function append(log: ReplicaLog, frames: FrameBatch): Promise<LogIndex> {
-  const { lastIndex, byteLengths, firstIndex } = frames.range
-  for (let next = firstIndex; next <= lastIndex;) {
-    const position = next - firstIndex
-    const left = byteLengths.length - position
-    const { count } = countWithin(byteLengths, position, left, log.writeBytesMax)
-    const part = sliceBatch(frames, next, count)
-    const term = part.range.runs.at(-1)?.term
-    if (term === undefined) break
-    const hardState = { term, vote: noReplica, commitIndex: part.range.lastIndex }
-    await persist(log, { hardState, frames: part })
-    next = asIndex(part.range.lastIndex + 1)
-  }
-  return asIndex(lastIndex + 1)
 }
 
 const rolledBack = (partition: string, index: number): ClustorError =>

@@ -10,7 +10,7 @@ import type { SalvageReport } from '../../wal/repair.js'
 import { persist } from '../../wal/replica-log.js'
 import { copyMachineFiles, copySnapshot, findSnapshot } from './complete-replica.js'
 import { ledgerCodecOf } from './ledger-codec.js'
-import { append } from './restore-backup.js'
+import { append } from './append-committed.js'
 
 /** What was added to a salvaged log. */
 export interface SalvagedState {
