@@ -116,6 +116,8 @@ export interface ClientAddressFacts extends UnreachableFacts {
   readonly wasReachable: boolean
   /** Another node that the address does answer. */
   readonly reachedBy?: string
+  /** That node says so over its peer connection, which it had before. */
+  readonly lacksDescriptors?: true
 }
 
 /** The connection from another node has stalled `count` times lately. */

@@ -5,6 +5,7 @@ import type { QueueHolderFacts } from './facts.js'
 import { reasonCodes, reasonTable } from './reasons.js'
 import type { ReasonCode } from './reasons.js'
 import { listOf } from './remedies.js'
+import { resourceTable } from './resource-table.js'
 
 /** A reason and the node that reports it. */
 export interface ReportedReason extends Reason {
@@ -310,7 +311,11 @@ export function rankReasons(
   // Thousands of partitions may each have a reason, but few reasons have a rule.
   const causes: typeof problems = []
   const relevant = withoutSpaceAdvice(withoutLateProbes(reasons))
-  const all = distinct([...withLossyNode(relevant), ...blockedNodes(reasons)])
+  const all = distinct([
+    ...withLossyNode(relevant),
+    ...blockedNodes(reasons),
+    ...exhaustedNodes(reasons),
+  ])
   for (const reason of ordered(all.flatMap((each) => checked(each, running)))) {
     const found = causes.find(({ cause }) => explains[cause.code]?.(cause, reason))
     if (found === undefined) {
@@ -334,6 +339,25 @@ function blockedNodes(reasons: readonly ReportedReason[]): ReportedReason[] {
   })
 }
 
+/** A node without descriptors accepts no connection, so it may be unable to report that itself. */
+function exhaustedNodes(reasons: readonly ReportedReason[]): ReportedReason[] {
+  const reported = exhaustedBy(reasons, 'descriptors')
+  return reasons.flatMap(({ subject, evidence, toldBy }) =>
+    evidence?.['lacksDescriptors'] === true && !reported.includes(subject)
+      ? {
+          ...unresponsive(subject, 'it has run out of file descriptors', toldBy),
+          help: resourceTable.descriptors.help,
+        }
+      : [],
+  )
+}
+
+/** The nodes that report that they have used up a resource. */
+const exhaustedBy = (reasons: readonly ReportedReason[], resource: string): string[] =>
+  reasons.flatMap(({ code, subject, toldBy }) =>
+    code === 'resource-exhausted' && subject === resource ? toldBy : [],
+  )
+
 /** The nodes whose event loop has stalled long enough for the others to give up on them. */
 const stalledNodes = (reasons: readonly ReportedReason[]): string[] =>
   reasons
@@ -344,9 +368,7 @@ const stalledNodes = (reasons: readonly ReportedReason[]): string[] =>
 
 /** A volume without inodes refuses files as a full one does, but more space would not help. */
 function withoutSpaceAdvice(reasons: readonly ReportedReason[]): readonly ReportedReason[] {
-  const withoutInodes = reasons.flatMap(({ code, subject, toldBy }) =>
-    code === 'resource-exhausted' && subject === 'inodes' ? toldBy : [],
-  )
+  const withoutInodes = exhaustedBy(reasons, 'inodes')
   return reasons.filter(
     ({ code, toldBy }) => code !== 'database-space' || !withoutInodes.includes(toldBy),
   )

@@ -4,6 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
 import { KeyValueMachine } from '../../src/index.js'
+import { rankReasons } from '../../src/telemetry/ranking.js'
 import { until } from '../../src/testing.js'
 import { Crowd } from '../cluster/crowd.js'
 import { currentWorld } from '../sim/world/runtime/world.js'
@@ -104,6 +105,27 @@ test('a leader with no descriptors hands over if only its successor reaches the 
   const client = await crowd.connect(t)
   await client.keyValue('p').put('key', 'value')
   t.is(crowd.status('n1', 'p')!.replacedLeader?.cause, 'uncallable')
+})
+
+test('why names the descriptors of a node that it cannot ask, and does not advise starting it', async (t) => {
+  const crowd = await start(t)
+  crowd.kill('n3')
+  faults['no descriptors'](crowd, 'n1')
+  await crowd.open('n3')
+  await pause(20_000)
+
+  const told = await Promise.all(
+    ['n2', 'n3'].map(async (toldBy) =>
+      (await crowd.on(toldBy, ({ why }) => why.reasons())).map((each) => ({ ...each, toldBy })),
+    ),
+  )
+  const problems = rankReasons(told.flat(), ['n2', 'n3'])
+
+  t.is(
+    problems[0]?.cause.sentence,
+    'n1 is running but does not answer: it has run out of file descriptors.',
+  )
+  t.notRegex(problems.map(({ cause }) => cause.help).join(), /Start n1/)
 })
 
 test('a rebalance returns no leadership to a node before its client port is back', async (t) => {

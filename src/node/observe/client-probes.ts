@@ -75,7 +75,11 @@ export class ClientProbes {
       .map(({ node, address, error }) => {
         const [reachedBy] = [...this.#exchange.heard].find(([, of]) => of[node] === 'answers') ?? []
         const wasReachable = this.#reached.get(node) === address
-        return { node, address, error, wasReachable, ...(reachedBy !== undefined && { reachedBy }) }
+        return {
+          ...{ node, address, error, wasReachable },
+          ...(reachedBy !== undefined && { reachedBy }),
+          ...(this.#resultsOf(node).includes('exhausted') && { lacksDescriptors: true }),
+        }
       })
   }
 
