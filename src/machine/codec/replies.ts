@@ -110,8 +110,11 @@ export function decodeReply(
   })
 }
 
-export const isUnknownCall = (reply: Uint8Array): boolean =>
-  unpackTokens(reply, 0, reply.length)[0] === 'ERR_COMMAND_UNKNOWN'
+/** Whether the code of the replica that answered lacks the call. */
+export function isUnknownCall(reply: Uint8Array): boolean {
+  const [code] = unpackTokens(reply, 0, reply.length)
+  return code === 'ERR_COMMAND_UNKNOWN' || code === 'ERR_NOT_DEPLOYED'
+}
 
 function isEncodable(value: unknown): boolean {
   try {
