@@ -178,7 +178,10 @@ export class PartitionOperations {
   }
 
   async deletePartition({ partition: name, ...options }: Named): Promise<void> {
-    await this.control().decide({ kind: 'delete-partition', name }, options)
+    const control = this.control()
+    await control.decide({ kind: 'delete-partition', name }, options)
+    // Otherwise this node's next `replicate` could return the deleted partition.
+    await control.hearsAll()
   }
 
   async freezePartition(

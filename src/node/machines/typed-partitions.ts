@@ -377,7 +377,9 @@ async function untilDone(
     if (!(error instanceof ClustorError)) throw error
     // A rollback, a repair or a verdict closes the replica, and opens another.
     const isReopening = error.code === 'ERR_CLOSED' && !closing.aborted
-    if (!error.retryable && !isReopening) throw error
+    // The node's own session has belonged to an earlier partition of this name, or to a history before a rollback.
+    const isNewHistory = error.code === 'ERR_HISTORY_CHANGED'
+    if (!error.retryable && !isReopening && !isNewHistory) throw error
     obstacle = error.message
     return false
   }
