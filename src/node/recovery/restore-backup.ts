@@ -2,7 +2,6 @@ import { existsSync } from 'node:fs'
 import path from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'
-import type { LogIndex } from '../../base/ids.js'
 import { asIndex, asTerm, noReplica } from '../../base/ids.js'
 import { readName } from '../../config/settings.js'
 import { planRetainedLog } from '../../snapshot/backup/catalogue.js'
