@@ -70,7 +70,7 @@ export const gateTable = {
   'incremental-metadata':
     'A node with many partitions writes the changed rows of `node.json` and `anchors.json` apart from the others. A starting node fetches only the anchors that differ from its own.',
   'release-0-8':
-    'Nodes evict tenants, exchange probe results and link timings, and announce the writes of a migrator. They store clock steps in backups, the kind of restored partitions, outdated peer addresses, and the minimum term of a repaired replica.',
+    'Nodes evict tenants, exchange probe results and link timings, and announce the writes of a migrator and the term of a comparison. They store clock steps in backups, the kind of restored partitions, outdated peer addresses, and the minimum term of a repaired replica.',
   // Gates open in alphabetical order, and this one must open before `data-origins`.
   'compatibility-marks':
     '`_control` records which partitions come straight from 0.4.0 or earlier, for the option `sqlCompatibility`.',

@@ -83,7 +83,7 @@ export function openCluster(given: ClusterPorts): ClusterParts {
 
   const control = (): ControlPlane | null => reconciler.control
   // Older versions ignore a comparison.
-  const comparisons = new Comparisons({ ...ports, isInUse: () => authority.mayUse('comparisons') })
+  const comparisons = new Comparisons({ ...ports, mayUse: (gate) => authority.mayUse(gate) })
   const parts = {
     views: new PlacementViews({
       ...ports,

@@ -123,6 +123,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     this.#reader = new Reader(options, this.#loop)
     const snapshots = (): Snapshots => this.snapshots
     this.digests = new StateDigests({
+      term: () => this.status().term,
       machine,
       loop: this.#loop,
       proposer: this.#proposer,

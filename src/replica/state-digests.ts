@@ -8,6 +8,7 @@ import { ClustorError } from '../base/errors.js'
 import type { LogIndex } from '../base/ids.js'
 import { isBytes } from '../base/values.js'
 import { entryKinds } from '../raft/entry-range.js'
+import { leaderChanged } from './loop/apply-pump.js'
 import type { ReplicaLoop } from './loop/loop.js'
 import type { Proposer } from './proposals/proposer.js'
 import type { Snapshots } from './snapshots/snapshots.js'
@@ -18,6 +19,12 @@ interface DigestParts {
   readonly loop: ReplicaLoop
   readonly proposer: Proposer
   readonly snapshots: () => Snapshots
+  readonly term: () => number
+}
+
+interface Mark {
+  readonly id: string
+  readonly termMax: number
 }
 
 /** A digest that has begun: the machine may go on. Null for a machine that has opted out. */
@@ -43,8 +50,9 @@ export class StateDigests {
     return typeof machine.stateDigest === 'function' || machine.snapshot !== undefined
   }
 
-  /** Resolves when this replica watches for the mark with this id, in place of any earlier one. */
-  expect(id: string): Promise<void> {
+  /** Resolves when this replica watches for the mark with this id, in place of any earlier one.
+   *  @param termMax of the leader that will propose the mark. The wait ends with the first entry of a later term. */
+  expect(id: string, termMax = Infinity): Promise<void> {
     this.#withdraw.abort(new ClustorError('ERR_ABORTED', 'a newer comparison has begun'))
     const { signal: withdrawn } = (this.#withdraw = new AbortController())
     // The replacement waits for a copy from the leader, which makes none while it waits for this answer.
@@ -54,7 +62,7 @@ export class StateDigests {
     return new Promise((resolve, reject) => {
       const digest = this.#parts.snapshots().exclusively((replaced) => {
         resolve()
-        return this.#digestAtMark(id, AbortSignal.any([withdrawn, replaced]))
+        return this.#digestAtMark({ id, termMax }, AbortSignal.any([withdrawn, replaced]))
       })
       digest.catch(reject)
       this.#awaited = { id, digest }
@@ -84,21 +92,22 @@ export class StateDigests {
     throw new ClustorError('ERR_ABORTED', 'the replica was reopened during the comparison')
   }
 
-  async #digestAtMark(id: string, signal: AbortSignal): Promise<string | null> {
+  async #digestAtMark(mark: Mark, signal: AbortSignal): Promise<string | null> {
     const ended = new AbortController()
     try {
       const at = AbortSignal.any([signal, ended.signal])
-      return (await (await this.#beginAtMark(id, at))?.digest) ?? null
+      return (await (await this.#beginAtMark(mark, at))?.digest) ?? null
     } finally {
       ended.abort()
     }
   }
 
-  #beginAtMark(id: string, signal: AbortSignal): Promise<Begun> {
+  #beginAtMark({ id, termMax }: Mark, signal: AbortSignal): Promise<Begun> {
     const { loop, machine } = this.#parts
     return new Promise((resolve, reject) => {
       signal.throwIfAborted()
       if (this.#reclaimCount > 0) throw freeingSpace()
+      if (this.#parts.term() > termMax) throw leaderChanged()
       const stopWaiting = (): void => {
         this.#awaitsMark = false
         clearTimeout(deadline)
@@ -117,7 +126,7 @@ export class StateDigests {
         return beginDigest(machine, { index, signal }).then(resolve, reject)
       }
       this.#awaitsMark = true
-      loop.pauseAtMark({ payload: markOf(id), run, reject: giveUp })
+      loop.pauseAtMark({ payload: markOf(id), termMax, run, reject: giveUp })
     })
   }
 }

@@ -318,6 +318,33 @@ test('a comparison and a replacement do not wait for each other', async (t) => {
   t.true((await comparisonMs!) < 5_000)
 })
 
+test('replicas stop waiting for the mark of a leader that has been replaced', async (t) => {
+  await using lab = await start()
+  await lab.commands.add('a')
+  const { cluster } = lab.cluster.node('n1')
+  const { digests } = lab.cluster.node('n1').partition(partition) as Replica
+  const mark = digests.mark.bind(digests)
+  const snapshots = ['n2', 'n3'].map(
+    (name) => (lab.cluster.node(name).partition(partition) as Replica).snapshots,
+  )
+  const working = Promise.withResolvers<boolean[]>()
+  digests.mark = async (id) => {
+    const before = snapshots.map(({ isWorking }) => isWorking)
+    await cluster.transferLeadership({ partition, to: 'n2' })
+    await pause(1_000)
+    working.resolve([...before, ...snapshots.map(({ isWorking }) => isWorking)])
+    return mark(id)
+  }
+
+  const { replicas } = await cluster.compareReplicas({ partition })
+
+  t.deepEqual(await working.promise, [true, true, false, false])
+  t.deepEqual(
+    replicas.map(({ problem }) => problem),
+    [null, null, null],
+  )
+})
+
 test('a client cannot propose a verdict', async (t) => {
   await using lab = await start()
   const verdict = { index: 99, rule: 'operator', kept: [], outvoted: [], commands: [] } as const

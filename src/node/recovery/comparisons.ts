@@ -9,7 +9,7 @@ import { gateClosedText } from '../../control-plane/gates.js'
 import type { UndecidedCause } from '../../machine/metadata/verdict.js'
 import { memberIds } from '../../raft/membership.js'
 import type { Replica } from '../../replica/replica.js'
-import { readText } from '../../transport/wire/control-codec.js'
+import { readInteger, readText } from '../../transport/wire/control-codec.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { nodeClosed } from '../common/node-closed.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
@@ -25,8 +25,7 @@ export interface ComparisonPorts {
   readonly config: NodeConfig
   readonly host: PartitionHost
   readonly members: ClusterMembers
-  /** Whether the gate `comparisons` is open. */
-  readonly isInUse: () => boolean
+  readonly mayUse: (gate: 'comparisons' | 'release-0-8') => boolean
   readonly callReplica: PeerNetwork['callReplica']
   readonly tasks: TaskGroup
   readonly onProblem: (error: ClustorError) => void
@@ -104,7 +103,8 @@ export class Comparisons {
     return {
       'expect-mark': async (request) => {
         const replica = replicaOf(request)
-        await replica.digests.expect(readText(request, 'id'))
+        const termMax = request['term'] === undefined ? Infinity : readInteger(request, 'term')
+        await replica.digests.expect(readText(request, 'id'), termMax)
         return { needsVerdict: typedMachineOf(replica)?.checks.needsVerdict === true }
       },
       digest: async (request) => {
@@ -126,10 +126,11 @@ export class Comparisons {
   }
 
   async #compare(partition: string, chosen?: string): Promise<SettledComparison> {
-    const { members, callReplica, isInUse } = this.#ports
-    if (!isInUse()) throw new ClustorError('ERR_GATE_CLOSED', gateClosedText('comparisons'))
+    const { members, callReplica, mayUse } = this.#ports
+    if (!mayUse('comparisons'))
+      throw new ClustorError('ERR_GATE_CLOSED', gateClosedText('comparisons'))
     const replica = this.#replica(partition)
-    const { configuration, voters, appliedIndex } = replica.status()
+    const { configuration, voters, appliedIndex, term } = replica.status()
     const ids = memberIds(configuration)
     const checks = typedMachineOf(replica)?.checks
     const isDisputed = checks !== undefined && (checks.isDisputed || checks.hasOpenDispute)
@@ -141,13 +142,15 @@ export class Comparisons {
     const expecting = ids.map(async (id) => {
       const { needsVerdict } = await callReplica(
         id,
-        { ...request, call: 'expect-mark' },
+        { ...request, call: 'expect-mark', ...(mayUse('release-0-8') && { term }) },
         expectTimeoutMs,
       )
       if (checks !== undefined && needsVerdict === true && voters.includes(id))
         checks.isAwaitingVerdict = true
     })
     await Promise.allSettled(expecting)
+    // It was elected again meanwhile, so the replicas have stopped waiting for this mark.
+    if (replica.leadingTerm > term) return this.#compare(partition, chosen)
     const index = await replica.digests.mark(request.id)
     const startMs = performance.now()
     const digestOf = async (id: ReplicaId, at: number): Promise<ReportedDigest> => {
@@ -199,8 +202,8 @@ export class Comparisons {
 
   /** One partition at a time, so that a node with thousands of them is not busy with all at once. */
   async #compareDue(): Promise<void> {
-    const { host, isInUse, tasks } = this.#ports
-    if (!isInUse()) return
+    const { host, mayUse, tasks } = this.#ports
+    if (!mayUse('comparisons')) return
     for (const replica of host.ofUser() as Replica[]) {
       if (tasks.signal.aborted || !this.#isDue(replica)) continue
       await this.compare(replica.name).catch(() => {

@@ -1,5 +1,5 @@
 import type { Applier } from '../../apply/applier.js'
-import type { ClustorError } from '../../base/errors.js'
+import { ClustorError } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
 import { asIndex } from '../../base/ids.js'
 import { entryKinds } from '../../raft/entry-range.js'
@@ -22,7 +22,12 @@ export interface Pause {
 /** A pause right after the session entry with this payload. */
 export interface MarkedPause extends Pause {
   readonly payload: Uint8Array
+  /** The entry is not of a later term. If one of those comes first, the pause is rejected. */
+  readonly termMax: number
 }
+
+export const leaderChanged = (): ClustorError =>
+  new ClustorError('ERR_ABORTED', 'the leader has changed during the comparison; compare again')
 
 export interface PumpParts {
   readonly applier: Applier
@@ -185,7 +190,12 @@ export class ApplyPump {
     if (mark === null) return false
     const { runs, firstIndex, lastIndex } = batch.range
     let start = 0
-    for (const { kind, count } of runs) {
+    for (const { kind, count, term } of runs) {
+      if (term > mark.pause.termMax && mark.index === Infinity) {
+        this.#mark = null
+        mark.pause.reject(leaderChanged())
+        return false
+      }
       for (let at = start; kind === entryKinds.session && at < start + count; at++) {
         const payload = this.#parts.log.payload(batch, at)
         if (Buffer.compare(payload, mark.pause.payload) === 0) mark.index = firstIndex + at
