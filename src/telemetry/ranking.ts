@@ -312,9 +312,9 @@ export function rankReasons(
   const causes: typeof problems = []
   const relevant = withoutSpaceAdvice(withoutLateProbes(reasons))
   const all = distinct([
+    ...exhaustedNodes(reasons),
     ...withLossyNode(relevant),
     ...blockedNodes(reasons),
-    ...exhaustedNodes(reasons),
   ])
   for (const reason of ordered(all.flatMap((each) => checked(each, running)))) {
     const found = causes.find(({ cause }) => explains[cause.code]?.(cause, reason))

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { effectsOf, flatten, rankReasons } from '../../src/telemetry/ranking.js'
+import { effectsOf, flatten, rankReasons, unresponsive } from '../../src/telemetry/ranking.js'
 import type { ReportedReason } from '../../src/telemetry/ranking.js'
 
 const told = (
@@ -162,6 +162,19 @@ test('the firewall is not blamed for probes that a stalling node answers too lat
   t.is(firstCode('symptom', 'h:1 timed out while connecting'), 'event-loop-lag')
   t.is(firstCode('note', 'h:1 timed out while connecting'), 'client-address-unreachable')
   t.is(firstCode('symptom', 'connect ECONNREFUSED'), 'client-address-unreachable')
+})
+
+test('the descriptors of a node come before its silence', (t) => {
+  const evidence = { node: 'n1', lacksDescriptors: true }
+
+  t.deepEqual(
+    causes([
+      unresponsive('n1', 'it sends no report', ''),
+      misses('n3', 'n1'),
+      told('n2', 'client-address-unreachable', 'n1', { rank: 'outage', evidence }),
+    ]),
+    ['n1 is running but does not answer: it has run out of file descriptors.'],
+  )
 })
 
 test('a node without inodes is not told to free disk space', (t) => {
