@@ -137,6 +137,29 @@ test('an automatic rebalance keeps the leaders while a voter cannot store entrie
   })
 })
 
+test('a node with a full disk deletes partitions without a pause', async (t) => {
+  const crowd = await Crowd.start(t, { machines: { tally } })
+  const partitions = Array.from({ length: 30 }, (_, at) => `p${at}`)
+  const client = await crowd.connect(t, ['n3'])
+  await crowd.lead('_control', 'n1')
+  fillDisk(0).copiesOnWrite = true
+  let longestMs = 0
+
+  for (const partition of partitions) {
+    const request = { partition, machine: 'tally', replicas: 1 }
+    await crowd.on('n1', ({ cluster }) => cluster.createPartition(request))
+    fillDisk(0)
+    const startMs = performance.now()
+    await client.cluster.deletePartition({ partition, timeoutMs: 1_000 })
+    longestMs = Math.max(longestMs, performance.now() - startMs)
+  }
+
+  t.true(
+    crowd.status('n3', '_control')!.appliedIndex < crowd.status('n1', '_control')!.appliedIndex,
+  )
+  t.true(longestMs < 300, `${longestMs} ms`)
+})
+
 test('a node with a full disk runs SQL through the leader', async (t) => {
   const { crowd } = await leaveBehind(t, 'shop')
 

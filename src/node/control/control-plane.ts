@@ -250,6 +250,12 @@ export class ControlPlane {
     return partition.read(() => true, options).catch(() => false)
   }
 
+  /** Waits until this node has applied what was decided, unless it cannot catch up or that takes longer than `timeoutMs`. */
+  async catchUp(timeoutMs: number): Promise<void> {
+    const partition = this.#ports.host.get(controlPartition)
+    await partition?.readUnlessStalled(() => null, { timeoutMs }).catch(() => null)
+  }
+
   /** @throws ERR_INVALID_ARGUMENT when no node of this program runs such a machine. */
   assertMachine(name: string): void {
     const known = Object.keys(this.#ports.machines)

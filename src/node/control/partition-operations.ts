@@ -79,7 +79,7 @@ const replicasMax = 7
 /** That a message lists. */
 const namesMax = 20
 const ledTimeoutMs = 30_000
-/** For one question to the leader, while the wait for it goes on. */
+/** For one question to a leader, where the call can do without the answer. */
 const confirmMs = 1_000
 /** Copies of data take their time. */
 export const longTimeoutMs = 10 * 60_000
@@ -179,9 +179,11 @@ export class PartitionOperations {
 
   async deletePartition({ partition: name, ...options }: Named): Promise<void> {
     const control = this.control()
+    const endMs = performance.now() + (options.timeoutMs ?? Infinity)
     await control.decide({ kind: 'delete-partition', name }, options)
-    // Otherwise this node's next `replicate` could return the deleted partition.
-    await control.hearsAll()
+    // Otherwise this node's next `replicate` could return the deleted partition. The answer must still reach the caller in time.
+    const waitMs = Math.floor(Math.min(confirmMs, (endMs - performance.now()) / 2))
+    if (waitMs > 0) await control.catchUp(waitMs)
   }
 
   async freezePartition(
