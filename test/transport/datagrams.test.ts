@@ -52,6 +52,18 @@ test('a channel hears that a node is gone, and drops what is sent there', async 
   t.false(channel.send(peerOf(one), Buffer.of(1)))
 })
 
+test('a channel hears once that a connected node is no peer any more', async (t) => {
+  const [one] = await twoNodes(t)
+  const removed = peerOf(one)
+  const gone: string[] = []
+  one.transport.datagrams.open('news', { ...deaf, disconnected: (node) => gone.push(node) })
+
+  one.transport.setPeers([])
+
+  await one.transport.close()
+  t.deepEqual(gone, [removed])
+})
+
 test('datagrams that are too large or cut short are refused', (t) => {
   const datagrams = new Datagrams({ send: () => true, onProblem: () => t.fail() })
 

@@ -219,9 +219,13 @@ export class TcpPeerTransport implements PeerTransport {
   }
 
   #dropPeer(replica: ReplicaId): void {
-    this.#peers.get(replica)?.close()
+    const peer = this.#peers.get(replica)
+    const wasConnected = peer?.status().state === 'connected'
+    peer?.close()
     this.#peers.delete(replica)
     this.#formerPeers.add(replica)
+    // Otherwise the listeners would rely on that node's last datagrams for ever.
+    if (wasConnected) this.#context.datagrams.disconnected(peer.config.node)
   }
 
   attach(
