@@ -110,6 +110,9 @@ interface NodeClientParts extends Pick<
 /** A client that connects when it is first used, to endpoints that may change. Not public. */
 export let clientOfNode: (parts: NodeClientParts) => Client
 
+/** Connects to an endpoint before any request needs it, unless the client is connected to it. Not public. */
+export let connectAhead: (client: Client, endpoint: string) => void
+
 /** The way to a typed partition through a client. With the partition's activation, calls may say how long they wait. Not public. */
 export let machineAccessOf: (
   client: Client,
@@ -151,6 +154,7 @@ export class Client {
         timers: systemTimers,
         random: processRandom,
       })
+    connectAhead = (client, endpoint) => void client.#pool.get(endpoint)
     operateAtLeader = async (client, partition, operation, options) => {
       const write: RepeatableRequest['write'] = (writer, tag) =>
         writeOperate(writer, tag, operation)

@@ -107,6 +107,18 @@ test('a leader with no descriptors hands over if only its successor reaches the 
   t.is(crowd.status('n1', 'p')!.replacedLeader?.cause, 'uncallable')
 })
 
+test("a leader's own calls reach its successor after it has run out of descriptors", async (t) => {
+  const crowd = await start(t)
+  const put = () => crowd.on('n1', (node) => node.keyValue('p').put('key', 'value'))
+  await put()
+  await pause(2_000)
+
+  faults['no descriptors'](crowd, 'n1')
+  await untilReplaced(crowd)
+
+  await t.notThrowsAsync(put())
+})
+
 test('why names the descriptors of a node that it cannot ask, and does not advise starting it', async (t) => {
   const crowd = await start(t)
   crowd.kill('n3')

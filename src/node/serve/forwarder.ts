@@ -1,10 +1,11 @@
-import { clientOfNode } from '../../client/client.js'
+import { clientOfNode, connectAhead } from '../../client/client.js'
 import type { Client } from '../../client/client.js'
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import type { Credentials } from '../../security/credentials.js'
 import type { TcpPeerTransport } from '../../transport/peer/peer-transport.js'
+import type { TaskGroup } from '../common/task-group.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import { probeAddress } from '../../client/probe-address.js'
 import type { ForwardedRequests } from './forwarded-requests.js'
@@ -14,6 +15,7 @@ export interface ForwarderPorts {
   readonly config: NodeConfig
   /** Aborted when the node closes. */
   readonly signal: AbortSignal
+  readonly tasks: Pick<TaskGroup, 'every'>
   readonly members: ClusterMembers
   readonly credentials: Credentials | undefined
   readonly transport: Pick<TcpPeerTransport, 'callAddressOf'>
@@ -21,6 +23,8 @@ export interface ForwarderPorts {
   /** See ClientContext. */
   readonly onStoreCall: (partition: string) => void
 }
+
+const connectMs = 1_000
 
 /** Carries a node's own requests to the leader of a partition, wherever that is. It speaks the client protocol with the node's
  *  certificate, so retries, sessions and flow control are those of a remote client, and nodes of every release serve it.
@@ -34,6 +38,7 @@ export class Forwarder {
 
   constructor(ports: ForwarderPorts) {
     this.#ports = ports
+    ports.tasks.every('connect to its peers', connectMs, () => this.#connectAhead())
   }
 
   /** Connects when it is first used, and follows the members of the cluster. @throws ERR_CLOSED */
@@ -68,6 +73,16 @@ export class Forwarder {
   async close(): Promise<void> {
     this.#isClosed = true
     await this.#client?.close()
+  }
+
+  /** A node that runs out of descriptors gives up its leaderships, and could then not connect to its successors. */
+  #connectAhead(): void {
+    if (this.#client === null || this.#isClosed) return
+    const { transport, members } = this.#ports
+    for (const { replica } of members.peers) {
+      const address = transport.callAddressOf(replica)
+      if (address !== null) connectAhead(this.#client, address)
+    }
   }
 
   /** The endpoint that stands for this node. It is no address, because other machines may use each of this node's. */
