@@ -516,6 +516,21 @@ test('a node answers the calls of others, and a refusal keeps its code and field
   await closeAll(one)
 })
 
+test('a call that was interrupted is no problem of its connection', async (t) => {
+  const onCall = (): Promise<ControlMap> =>
+    Promise.reject(new ClustorError('ERR_ABORTED', 'the read of the database was ended'))
+  const one = await startNode(1, { onCall })
+  const call = (cluster: string) =>
+    callPeer(one.transport.address, {}, { cluster, timers: systemTimers, timeoutMs: 5_000 })
+
+  await t.throwsAsync(call('c1'), { code: 'ERR_ABORTED' })
+  await t.throwsAsync(call('c2'), { code: 'ERR_CLUSTER_MISMATCH' })
+
+  await until(() => one.problems.some(({ code }) => code === 'ERR_CLUSTER_MISMATCH'))
+  t.is(one.problems.length, 1)
+  await closeAll(one)
+})
+
 test('calls between peers share their connection, and a bad one fails alone', async (t) => {
   const onCall = ({ bytes }: ControlMap): Promise<ControlMap> =>
     typeof bytes === 'number'

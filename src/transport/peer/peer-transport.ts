@@ -82,6 +82,15 @@ const connectionsMax = 512
 /** A call that may take longer gets a connection of its own, which outlasts a pause of the other node. */
 const sharedCallMsMax = 30_000
 const keepAliveMs = 30_000
+/** Answers after which the caller tries again: it looks for its cluster or for a leader, waits until a new leader may hand over, or
+ *  repeats a comparison that was interrupted. */
+const retriedCodes = [
+  'ERR_UNAVAILABLE',
+  'ERR_NOT_LEADER',
+  'ERR_TRANSFER_TOO_SOON',
+  'ERR_ABORTED',
+  'ERR_BUSY',
+]
 
 /** Connections to the other nodes over TCP: docs/reference/peer-protocol.md. */
 export class TcpPeerTransport implements PeerTransport {
@@ -361,9 +370,7 @@ export class TcpPeerTransport implements PeerTransport {
   }
 
   #noteProblem(socket: FramedSocket, error: ClustorError): void {
-    // The caller repeats these: it looks for its cluster or for a leader, or waits until a new leader may hand over.
-    const retried = ['ERR_UNAVAILABLE', 'ERR_NOT_LEADER', 'ERR_TRANSFER_TOO_SOON']
-    if (this.#closed !== null || retried.includes(error.code)) return
+    if (this.#closed !== null || retriedCodes.includes(error.code)) return
     if (this.#formerPeers.has(Number(error.fields['unknownReplica']))) return
     if (this.#grace.hides(error)) return
     const from = socket.remoteAddress
