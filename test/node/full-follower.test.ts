@@ -106,10 +106,45 @@ test('a query that only the full node has waits for space', async (t) => {
   setTimeout(() => disk.free(), 3_000)
 
   const doubled = await crowd.on('n3', async (node) =>
-    (await node.replicate('tenant', newer)).queries.doubled(undefined, { timeoutMs: 20_000 }),
+    (await node.replicate('tenant', newer, briefly)).queries.doubled(undefined, {
+      timeoutMs: 20_000,
+    }),
   )
 
   t.is(doubled, 2 * missedCount)
+})
+
+test('replicate without a deadline waits until its own replica has caught up', async (t) => {
+  const { crowd, disk } = await leaveBehind(t, 'tally')
+  setTimeout(() => disk.free(), 30_000)
+
+  const localCount = await crowd.on('n3', async (node) =>
+    (await node.replicate('tenant', tally)).queries.count(undefined, { consistency: 'local' }),
+  )
+
+  t.is(localCount, missedCount)
+})
+
+test('replicate without a deadline waits until its own replica has opened', async (t) => {
+  const crowd = await Crowd.start(t, { machines: { tally } })
+  const disk = fillDisk(0)
+  setTimeout(() => disk.free(), 12_000)
+
+  await crowd.on('n3', (node) => node.replicate('tenant', tally, { replicas: 0 }))
+
+  t.is(crowd.status('n3', 'tenant')?.partition, 'tenant')
+})
+
+test('replicate does without its own replica if replicas sleep', async (t) => {
+  const crowd = await Crowd.start(t, { machines: { tally }, sleepAfterMs: 60_000 })
+  fillDisk(0)
+
+  const count = await crowd.on('n3', async (node) =>
+    (await node.replicate('tenant', tally, { replicas: 0 })).commands.add('first'),
+  )
+
+  t.is(count, 1)
+  t.is(crowd.status('n3', 'tenant'), undefined)
 })
 
 test('an automatic rebalance keeps the leaders while a voter cannot store entries', async (t) => {

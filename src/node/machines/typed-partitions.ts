@@ -195,7 +195,7 @@ export class TypedPartitions {
     const migrations = migrationsOfCode(code)
     let activation = inactive
     await untilDone(name, { ...options, closing: this.#closing.signal }, async () => {
-      activation = await this.#open(name, kinds, options.replicas)
+      activation = await this.#open(name, kinds, options)
       if (isDatabase(activation) && migrations !== undefined)
         await this.#databases.migrate(name, migrations)
       return activation.version > 0
@@ -268,26 +268,40 @@ export class TypedPartitions {
     throw new ClustorError('ERR_INVALID_ARGUMENT', message)
   }
 
-  /** @returns what the partition runs. */
-  async #open(name: string, kinds: readonly string[], replicas?: number): Promise<Activation> {
-    const { authority, reconciler, operations, forwarder } = this.#ports
-    await reconciler.readyForCalls(name)
+  /** A program may go on to use this node's replica, so it waits for one that lacks disk space. It does without the replica if it
+   *  has a deadline, or if replicas sleep, so that it cannot count on one anyway. @returns what the partition runs. */
+  async #open(
+    name: string,
+    kinds: readonly string[],
+    { replicas, timeoutMs }: ReplicateOptions,
+  ): Promise<Activation> {
+    const { authority, reconciler, operations, forwarder, host } = this.#ports
+    const needsReplica = timeoutMs === undefined && !host.sleepers.isEnabled
+    await (needsReplica ? reconciler.ready(name) : reconciler.readyForCalls(name))
     const known = authority.partition(name)?.machine
     if (known === undefined) {
-      const request = { partition: name, machine: kinds[0] ?? '', [forCalls]: true }
       await operations.createPartition({
-        ...request,
+        partition: name,
+        machine: kinds[0] ?? '',
+        ...(!needsReplica && { [forCalls]: true }),
         ...(replicas !== undefined && { replicas }),
       })
     } else if (!kinds.includes(known)) {
       const message = `partition ${name} runs the state machine ${known}, not ${kinds.join(' or ')}`
       throw new ClustorError('ERR_MACHINE_MISMATCH', message, { fields: { name, runs: known } })
     }
-    await this.#ports.host.sleepers.wake(name, 'use')
-    this.#ports.host.noteUse(name)
+    await host.sleepers.wake(name, 'use')
+    host.noteUse(name)
     const replica = this.#replica(name)
-    if (replica !== undefined) await this.#activations.settle(replica).catch(unlessUsable)
-    return activationOf(machineAccessOf(forwarder.client, name), {})
+    try {
+      if (replica !== undefined) await this.#activations.settle(replica)
+    } catch (error) {
+      // The leader activates versions for a replica that is stalled.
+      if (!isFrozen(error) && (needsReplica || !isStalledRead(error))) throw error
+    }
+    const activation = await activationOf(machineAccessOf(forwarder.client, name), {})
+    host.noteUse(name)
+    return activation
   }
 
   #machineAccess(name: string, active: Activation): Required<MachineAccess> {
@@ -340,11 +354,9 @@ export class TypedPartitions {
   }
 }
 
-/** A frozen partition keeps its version, and can still be read. If this node's replica is stalled, the leader activates versions. */
-function unlessUsable(error: unknown): void {
-  if (isStalledRead(error)) return
-  if (!(error instanceof ClustorError) || error.code !== 'ERR_FROZEN') throw error
-}
+/** A frozen partition keeps its version, and can still be read. */
+const isFrozen = (error: unknown): boolean =>
+  error instanceof ClustorError && error.code === 'ERR_FROZEN'
 
 /** Repeats an attempt until it returns true, through failures that waiting can end. */
 async function untilDone(
