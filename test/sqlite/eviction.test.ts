@@ -145,21 +145,26 @@ test('tenants in use stay open while no call waits for their descriptors', async
   t.notDeepEqual(await readFor(1), terms)
 })
 
-test('slow nodes serve all tenants in turn while one is down', async (t) => {
-  const tenants = await CrowdedTenants.start(t, neverIdle)
-  await pause(60_000)
-  tenants.crowd.kill('n3')
-  for (const name of three) currentWorld()!.machine(name).turnMs = 300
-  // If tenants are evicted while their callers wait for an election, it takes 95 s instead of 43.
-  const timeoutMs = 65_000
-  const add = (name: string, at: number) =>
-    tenants.call(name, ({ commands }) => commands.add('', { timeoutMs }), {
-      node: three[at % 2]!,
-      timeoutMs,
-    })
+// At 300 ms, evicting tenants before their callers have come back takes up to 70 s instead of 35.
+// At 500 ms, a wake takes 10 s, and nodes that do not wait for each other's wakes never elect a leader.
+for (const [turnMs, timeoutMs] of [
+  [300, 55_000],
+  [500, 120_000],
+] as const) {
+  test(`slow nodes serve all tenants in turn while one is down (${turnMs} ms a turn)`, async (t) => {
+    const tenants = await CrowdedTenants.start(t, neverIdle)
+    await pause(60_000)
+    tenants.crowd.kill('n3')
+    for (const name of three) currentWorld()!.machine(name).turnMs = turnMs
+    const add = (name: string, at: number) =>
+      tenants.call(name, ({ commands }) => commands.add('', { timeoutMs }), {
+        node: three[at % 2]!,
+        timeoutMs,
+      })
 
-  const startMs = performance.now()
-  await Promise.all(tenants.names.map(add))
+    const startMs = performance.now()
+    await Promise.all(tenants.names.map(add))
 
-  t.true(performance.now() - startMs < timeoutMs)
-})
+    t.true(performance.now() - startMs < timeoutMs)
+  })
+}

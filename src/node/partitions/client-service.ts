@@ -48,6 +48,7 @@ export class ReplicaService implements PartitionService {
   #knownSqlServices: SqlServices | undefined
   #isUsed = false
   #usedMs = -Infinity
+  #awaitedMs = -Infinity
   #operationCount = 0
   #operatedMs = -Infinity
 
@@ -76,6 +77,17 @@ export class ReplicaService implements PartitionService {
   noteUse(): void {
     if (!this.#isUsed) this.#usedMs = performance.now()
     this.#isUsed = true
+    this.noteLeaderWanted()
+  }
+
+  /** A caller or another member needs the partition to have a leader. */
+  noteLeaderWanted(): void {
+    this.#awaitedMs = this.#replica.subscriptions.hasLeader ? -Infinity : performance.now()
+  }
+
+  /** The monotonic time of the latest `noteLeaderWanted`, if it found no leader; otherwise -Infinity. */
+  get awaitedMs(): number {
+    return this.#awaitedMs
   }
 
   /** The monotonic time of the first call since the last `takeUse` that had one. Reading the clock for each call would slow writes. */

@@ -42,6 +42,8 @@ interface SleeperPorts extends Pick<
 const leaderWaitMs = 1_000
 /** Calls wait this long for the replica to open; then clients try another node, because this one's disk may hang. */
 const openWaitMs = 2_000
+/** After this long, other members no longer wait for a wake. */
+const hungMs = 30_000
 /** Beyond this many, a client's call wakes no further partition. */
 const wakingMax = 256
 /** Notes that are written again at one time. */
@@ -114,6 +116,13 @@ export class Sleepers {
     const { sleeper, state } = this.#ports.supervisor.get(name) ?? {}
     if (!sleeper?.wake || sleeper.wake.cause === 'peer') return false
     return sleeper.seemsAsleep || (state?.kind === 'opening' && sleeper.isCalled)
+  }
+
+  /** Whether a wake has got its room and is about to end, so that it waits for no other node. */
+  isOpening(name: string): boolean {
+    const { sleeper, state } = this.#ports.supervisor.get(name) ?? {}
+    if (!sleeper?.wake || performance.now() >= sleeper.wake.sinceMs + hungMs) return false
+    return state?.kind === 'opening' || state?.kind === 'running'
   }
 
   /** See Sleeper.seemsAsleep. */
@@ -416,7 +425,12 @@ export class Sleepers {
     const isServing =
       running?.replica.isStopped === false &&
       running.register.epoch === (anchor ?? running.register).epoch
-    if (isServing) this.events.emit('woken', running.replica, sleeper.note, wake.cause)
+    if (isServing) {
+      // Calls that a slow wake has refused must find the replica open when they are repeated.
+      if (wake.cause === 'use') running.service.noteUse()
+      if (wake.isForPeer) running.service.noteLeaderWanted()
+      this.events.emit('woken', running.replica, sleeper.note, wake.cause)
+    }
     sleeper.service?.release(isServing ? running.service : null)
   }
 

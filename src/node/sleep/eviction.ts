@@ -191,6 +191,7 @@ export class Eviction {
     const asked = members.filter((id) => id !== cluster.self && isConnected(id))
     if (asked.length === 0) return Promise.resolve(false)
     const idleMs = Math.round(performance.now() - this.#usedMsOf(running))
+    const lacksLeader = !running.replica.subscriptions.hasLeader
     return new Promise((resolve) => {
       const end = (isNeeded: boolean): void => {
         clearTimeout(timer)
@@ -199,7 +200,7 @@ export class Eviction {
       }
       const timer = setTimeout(end, answerMsMax, false).unref()
       this.#polls.set(partition, { missing: new Set(asked), end })
-      this.#parts.channel.send(asked, { kind: 'evict', partition, idleMs })
+      this.#parts.channel.send(asked, { kind: 'evict', partition, idleMs, lacksLeader })
     })
   }
 
@@ -208,15 +209,21 @@ export class Eviction {
     const poll = this.#polls.get(partition)
     if (kind === 'needed') poll?.end(true)
     if (kind === 'unused' && poll?.missing.delete(from) && poll.missing.size === 0) poll.end(false)
-    if (kind === 'evict') this.#answer(from, partition, message.idleMs).catch(this.#ports.onProblem)
+    if (kind === 'evict') this.#answer(from, message).catch(this.#ports.onProblem)
     if (kind === 'evicted') this.#follow(partition, message.created)
   }
 
-  /** @param idleMs for how long the asking node has seen no use. It does not see the calls that another node answers alone. */
-  async #answer(to: ReplicaId, partition: string, idleMs: number): Promise<void> {
+  async #answer(
+    to: ReplicaId,
+    { partition, idleMs, lacksLeader }: Extract<SleepMessage, { kind: 'evict' }>,
+  ): Promise<void> {
     const running = this.#runningOf(partition)
     const ownIdleMs = performance.now() - (running?.service.usedMs ?? -Infinity)
-    const isNeeded = ownIdleMs + toleranceMs < idleMs || this.#isNeeded(partition)
+    // The asking node does not see the calls that this one answers alone.
+    const wasUsed = ownIdleMs + toleranceMs < idleMs
+    // Otherwise slow nodes would each close their replica just before the other's has opened.
+    const isAwaited = lacksLeader && this.#ports.host.sleepers.isOpening(partition)
+    const isNeeded = wasUsed || isAwaited || this.#isNeeded(partition)
     if (running !== undefined && !isNeeded) await this.#store(running)
     this.#parts.channel.send([to], { kind: isNeeded ? 'needed' : 'unused', partition })
   }

@@ -45,6 +45,8 @@ const timerMarginMs = 3_000
 /** A call without a leader is refused and repeated. It keeps the replica open for this long, which is less than other calls wait for
  *  room. */
 const electionMsMax = 4_000
+/** Once there is a leader, a caller that was refused has this long to return. It may be served by another node instead. */
+const returnMsMax = 2_000
 /** A wake verifies all of these bytes, and a key-value store loads them. */
 const bytesMax = 128 * 1024 * 1024
 
@@ -135,7 +137,13 @@ const ofMoment: readonly Obstacle<Subject>[] = [
     ({ status, service }) =>
       status.leader === null &&
       status.leaderlessMs < electionMsMax &&
-      performance.now() < service.usedMs + electionMsMax,
+      performance.now() < Math.max(service.usedMs, service.awaitedMs) + electionMsMax,
+  ],
+  [
+    'a call that is about to be repeated',
+    'needed',
+    ({ status, service }) =>
+      status.leader !== null && performance.now() < service.awaitedMs + returnMsMax,
   ],
   [
     'entries that are not stored or applied yet',

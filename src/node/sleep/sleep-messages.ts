@@ -18,7 +18,7 @@ export interface Position {
 
 export type SleepMessage = { readonly partition: string } & (
   | { readonly kind: 'wake'; readonly canWait?: true }
-  | { readonly kind: 'evict'; readonly idleMs: number }
+  | { readonly kind: 'evict'; readonly idleMs: number; readonly lacksLeader: boolean }
   | { readonly kind: 'needed' | 'unused' }
   | { readonly kind: 'evicted'; readonly created: number }
   | ({ readonly kind: 'ask' | 'agree' } & Position)
@@ -65,7 +65,13 @@ function decode(payload: Buffer): SleepMessage | null {
   const map = decodeControl(payload, 0)
   const [kind, partition] = [readText(map, 'kind'), readText(map, 'partition')]
   if (kind === 'wake') return { kind, partition, ...(map['canWait'] === true && { canWait: true }) }
-  if (kind === 'evict') return { kind, partition, idleMs: readInteger(map, 'idleMs') }
+  if (kind === 'evict')
+    return {
+      kind,
+      partition,
+      idleMs: readInteger(map, 'idleMs'),
+      lacksLeader: map['lacksLeader'] === true,
+    }
   if (kind === 'needed' || kind === 'unused') return { kind, partition }
   if (kind === 'evicted') return { kind, partition, created: readInteger(map, 'created') }
   if (kind !== 'ask' && kind !== 'agree' && kind !== 'sleep') return null
