@@ -84,13 +84,7 @@ const sharedCallMsMax = 30_000
 const keepAliveMs = 30_000
 /** Answers after which the caller tries again: it looks for its cluster or for a leader, waits until a new leader may hand over, or
  *  repeats a comparison that was interrupted. */
-const retriedCodes = [
-  'ERR_UNAVAILABLE',
-  'ERR_NOT_LEADER',
-  'ERR_TRANSFER_TOO_SOON',
-  'ERR_ABORTED',
-  'ERR_BUSY',
-]
+const retriedCodes = ['ERR_UNAVAILABLE', 'ERR_NOT_LEADER', 'ERR_TRANSFER_TOO_SOON', 'ERR_ABORTED']
 
 /** Connections to the other nodes over TCP: docs/reference/peer-protocol.md. */
 export class TcpPeerTransport implements PeerTransport {
