@@ -1,5 +1,6 @@
 import { clientOfNode, connectAhead } from '../../client/client.js'
 import type { Client } from '../../client/client.js'
+import { backoffMs } from '../../base/backoff.js'
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import type { NodeConfig } from '../../config/node-config.js'
@@ -18,13 +19,21 @@ export interface ForwarderPorts {
   readonly tasks: Pick<TaskGroup, 'every'>
   readonly members: ClusterMembers
   readonly credentials: Credentials | undefined
-  readonly transport: Pick<TcpPeerTransport, 'callAddressOf'>
+  readonly transport: Pick<TcpPeerTransport, 'callAddressOf' | 'status'>
   readonly forwarded: Pick<ForwardedRequests, 'connectToSelf'>
   /** See ClientContext. */
   readonly onStoreCall: (partition: string) => void
 }
 
-const connectMs = 1_000
+/** The attempts to connect ahead since the node last connected to a peer. */
+interface Attempts {
+  readonly connects: number
+  count: number
+  nextMs: number
+}
+
+/** A peer at its limit of connections closes an idle one for each attempt, so they become rare. */
+const connectDelays = { msMin: 1_000, msMax: 60_000 }
 
 /** Carries a node's own requests to the leader of a partition, wherever that is. It speaks the client protocol with the node's
  *  certificate, so retries, sessions and flow control are those of a remote client, and nodes of every release serve it.
@@ -33,12 +42,13 @@ const connectMs = 1_000
  *  called at its client port. */
 export class Forwarder {
   readonly #ports: ForwarderPorts
+  #attempts = new Map<ReplicaId, Attempts>()
   #client: Client | null = null
   #isClosed = false
 
   constructor(ports: ForwarderPorts) {
     this.#ports = ports
-    ports.tasks.every('connect to its peers', connectMs, () => this.#connectAhead())
+    ports.tasks.every('connect to its peers', connectDelays.msMin, () => this.#connectAhead())
   }
 
   /** Connects when it is first used, and follows the members of the cluster. @throws ERR_CLOSED */
@@ -78,10 +88,16 @@ export class Forwarder {
   /** A node that runs out of descriptors gives up its leaderships, and could then not connect to its successors. */
   #connectAhead(): void {
     if (this.#client === null || this.#isClosed) return
-    const { transport, members } = this.#ports
-    for (const { replica } of members.peers) {
+    const [{ transport }, earlier, nowMs] = [this.#ports, this.#attempts, performance.now()]
+    this.#attempts = new Map()
+    for (const { replica, connects } of transport.status()) {
+      const known = earlier.get(replica)
+      const attempts = known?.connects === connects ? known : { connects, count: 0, nextMs: 0 }
+      this.#attempts.set(replica, attempts)
       const address = transport.callAddressOf(replica)
-      if (address !== null) connectAhead(this.#client, address)
+      if (address === null || nowMs < attempts.nextMs) continue
+      attempts.nextMs = nowMs + backoffMs(connectDelays, attempts.count++)
+      connectAhead(this.#client, address)
     }
   }
 
