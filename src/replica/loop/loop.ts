@@ -159,6 +159,12 @@ export class ReplicaLoop {
     return this.#pump.retry.error
   }
 
+  /** Why this replica cannot keep up with another that leads. It may then not even learn who that is. */
+  get stallCause(): ClustorError | null {
+    if (this.#role === 'leader' || this.#core.isOnlyVoter) return null
+    return this.diskError ?? this.applyError ?? this.#parts.transfers()?.diskError ?? null
+  }
+
   /** Why proposals are refused at once; a follower refuses them because it does not lead. */
   get refusal(): ClustorError | null {
     return this.#stopError ?? (this.#role === 'leader' ? this.diskError : null)
@@ -464,15 +470,11 @@ export class ReplicaLoop {
     if (!isForDeadlines) return
     this.proposals.expire(nowMs)
     this.reads.expire(nowMs)
-    this.#refuseStalledReads()
+    const { stallCause } = this
+    if (stallCause !== null) this.reads.refuseStalled(stallCause)
     this.#transfers.expire(nowMs)
     this.#promotion.look(nowMs)
     this.#checkLeader(nowMs)
-  }
-
-  #refuseStalledReads(): void {
-    const cause = this.diskError ?? this.applyError ?? this.#parts.transfers()?.diskError ?? null
-    if (cause !== null && this.#role !== 'leader' && this.hasLeader) this.reads.refuseStalled(cause)
   }
 
   #retryWrites(): void {

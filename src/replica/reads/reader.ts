@@ -9,6 +9,7 @@ import type { ReplicaLoop } from '../loop/loop.js'
 import { withIndex } from './read-gate.js'
 import type { LocalRead, ReadOptions } from './read-gate.js'
 import type { ReadRequest } from './reads.js'
+import { stalledRead } from './stalled-read.js'
 import type { HistoryOptions } from '../replica-api.js'
 import type { ReplicaOptions } from '../replica-options.js'
 import { asError } from '../stop-errors.js'
@@ -72,7 +73,9 @@ export class Reader<Machine extends StateMachine> {
   readBatch<Value>(batch: ReadBatch<Machine, Value>): void {
     const { machine, readGate } = this.#options
     const deadlineMs = this.#deadline({})
-    const isPlain = !readGate && this.#loop.stopError === null
+    const { stopError, hasLeader } = this.#loop
+    // Only a read of its own says that a full disk prevents the election.
+    const isPlain = !readGate && stopError === null && (hasLeader || this.#loop.diskError === null)
     for (let position = 0; position < batch.count; position++) {
       if (isPlain) this.#loop.reads.add(new BatchedRead(batch, position, machine, deadlineMs))
       else this.#readAlone(batch, position)
@@ -99,11 +102,18 @@ export class Reader<Machine extends StateMachine> {
         reject(stopError)
         return
       }
+      const hasFallback = options[fallback] === true
+      // Without a leader the read would be refused and repeated, and never wait in the queue.
+      const stallCause = hasFallback && !this.#loop.hasLeader ? this.#loop.stallCause : null
+      if (stallCause !== null) {
+        reject(stalledRead(stallCause))
+        return
+      }
       add({
         deadlineMs: this.#deadline(options),
         signal: options.signal,
         anywhere: options.anywhere ?? false,
-        hasFallback: options[fallback] === true,
+        hasFallback,
         serve: (appliedIndex) => {
           try {
             resolve(query(this.#options.machine, appliedIndex) as Awaited<Value>)
