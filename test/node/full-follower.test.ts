@@ -84,6 +84,7 @@ for (const kind of ['shop', 'tally'] as const) {
     t.true(isBehind(crowd))
 
     await crowd.lead('tenant', 'n2')
+    await pause(3_000)
     t.is(await addAndCount(), missedCount + 2)
 
     await crowd.stop('n3')
@@ -114,25 +115,42 @@ test('a query that only the full node has waits for space', async (t) => {
   t.is(doubled, 2 * missedCount)
 })
 
-test('replicate without a deadline waits until its own replica has caught up', async (t) => {
+for (const timeoutMs of [undefined, 20_000, Infinity]) {
+  test(`replicate waits until its own replica has caught up (timeoutMs: ${timeoutMs})`, async (t) => {
+    const { crowd, disk } = await leaveBehind(t, 'tally')
+    setTimeout(() => disk.free(), 12_000)
+
+    await crowd.on('n3', (node) => node.replicate('tenant', tally, { timeoutMs }))
+
+    t.false(isBehind(crowd))
+  })
+
+  test(`replicate waits until its own replica has opened (timeoutMs: ${timeoutMs})`, async (t) => {
+    const crowd = await Crowd.start(t, { machines: { tally } })
+    const disk = fillDisk(0)
+    setTimeout(() => disk.free(), 8_000)
+
+    await crowd.on('n3', (node) => node.replicate('tenant', tally, { replicas: 0, timeoutMs }))
+
+    t.is(crowd.status('n3', 'tenant')?.partition, 'tenant')
+  })
+}
+
+test('a local query has the writes from before its handle, and later needs no leader', async (t) => {
   const { crowd, disk } = await leaveBehind(t, 'tally')
-  setTimeout(() => disk.free(), 30_000)
+  const { queries } = await crowd.on('n3', handles.tally)
+  const countLocally = () =>
+    crowd.on('n3', () => queries.count(undefined, { consistency: 'local' }))
 
-  const localCount = await crowd.on('n3', async (node) =>
-    (await node.replicate('tenant', tally)).queries.count(undefined, { consistency: 'local' }),
-  )
+  t.is(await countLocally(), missedCount)
+  t.true(isBehind(crowd))
 
-  t.is(localCount, missedCount)
-})
-
-test('replicate without a deadline waits until its own replica has opened', async (t) => {
-  const crowd = await Crowd.start(t, { machines: { tally } })
-  const disk = fillDisk(0)
-  setTimeout(() => disk.free(), 12_000)
-
-  await crowd.on('n3', (node) => node.replicate('tenant', tally, { replicas: 0 }))
-
-  t.is(crowd.status('n3', 'tenant')?.partition, 'tenant')
+  disk.free()
+  await until(() => !isBehind(crowd))
+  await countLocally()
+  crowd.kill('n1')
+  crowd.kill('n2')
+  t.is(await countLocally(), missedCount)
 })
 
 test('replicate does without its own replica if replicas sleep', async (t) => {
@@ -145,6 +163,18 @@ test('replicate does without its own replica if replicas sleep', async (t) => {
 
   t.is(count, 1)
   t.is(crowd.status('n3', 'tenant'), undefined)
+})
+
+test('a query names the disk if it finds no leader', async (t) => {
+  const { crowd } = await leaveBehind(t, 'tally')
+  const { queries } = await crowd.on('n3', handles.tally)
+  crowd.kill('n1')
+  crowd.kill('n2')
+  await pause(3_000)
+
+  const counting = crowd.on('n3', () => queries.count(undefined, briefly))
+
+  await t.throwsAsync(counting, { code: 'ERR_TIMEOUT', message: /disk of this replica is full/ })
 })
 
 test('an automatic rebalance keeps the leaders while a voter cannot store entries', async (t) => {

@@ -1,7 +1,7 @@
 import { createHash, randomUUID } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
 
-import { ClustorError, isNoSpaceCode } from '../../base/errors.js'
+import { ClustorError } from '../../base/errors.js'
 import { asReplica } from '../../base/ids.js'
 import type { ReplicaId } from '../../base/ids.js'
 import type { NodeConfig } from '../../config/node-config.js'
@@ -21,6 +21,7 @@ import type { KnownMember } from '../../control-plane/known-member.js'
 import { readMember, readWords } from '../../control-plane/known-member.js'
 import { isHeldBy } from '../../control-plane/wanted-members.js'
 import { partitionIn } from '../../control-plane/partition-index.js'
+import { isDueToNoSpace } from '../../os/no-space.js'
 import { memberIds } from '../../raft/membership.js'
 import { asClustorError } from '../../replica/stop-errors.js'
 import { withDiskCode } from '../../snapshot/disk-error.js'
@@ -197,7 +198,8 @@ export class ControlPlane {
       state === undefined
         ? (this.#keeper.failureOf(partition) ?? this.#followError)
         : failureIn(state)?.error
-    return isNoSpaceCode(error?.code) && authority.holdersOf(partition).length > 2
+    if (!error) return false
+    return isDueToNoSpace(error) && authority.holdersOf(partition).length > 2
   }
 
   async close(): Promise<void> {

@@ -36,21 +36,34 @@ const confirmationMs = 1_000
 /** When the newest linearizable read began that a replica has served. It has every write that was acknowledged by then. */
 const confirmedMs = new WeakMap<Replica, number>()
 
-/** @param replicaOf returns this node's replica of the partition, which may come and go. */
+/** @param replicaOf returns this node's replica of the partition, which may come and go.
+ *  @param isBehind the replica may lack earlier writes. Even a `local` read of a handle has those that were made before the handle. */
 export function localAccess(
   remote: Required<MachineAccess>,
   replicaOf: () => Replica | undefined,
   transactions: OpenTransactions,
+  { isBehind }: { readonly isBehind: boolean },
 ): Required<MachineAccess> & SqlPartition {
   const sendToLeader = transactions.watch(remote.statements)
+  let behindMs = isBehind ? performance.now() : null
+  const effective = (options: MachineQueryOptions): MachineQueryOptions => {
+    if (behindMs === null || options.consistency !== 'local') return options
+    const replica = replicaOf()
+    if (replica === undefined || (confirmedMs.get(replica) ?? -Infinity) < behindMs)
+      return { ...options, consistency: 'linearizable' }
+    behindMs = null
+    return options
+  }
   return {
     ...remote,
-    query: (request, options) =>
-      read(replicaOf(), options, {
+    query: (request, given) => {
+      const options = effective(given)
+      return read(replicaOf(), options, {
         here: (machine) => machine.query(request, options.timeoutMs),
         elsewhere: () => remote.query(request, options),
         meanwhile: () => unlessLocalOnly(remote.query(request, options)),
-      }),
+      })
+    },
     statements: (request, options) => {
       if (request.step !== 'query') return sendToLeader(request, options)
       return read<ReplyPage>(replicaOf(), options, {

@@ -20,6 +20,7 @@ import { inactive, isDatabase } from '../../machine/metadata/machine-code.js'
 import type { Activation } from '../../machine/metadata/machine-code.js'
 import { assertInitialStateUnderAnyRules } from '../../machine/state/new-state.js'
 import { keysOf, warnUnknown } from '../../options/check.js'
+import { isDueToNoSpace } from '../../os/no-space.js'
 import { isStalledRead } from '../../replica/reads/stalled-read.js'
 import type { Replica } from '../../replica/replica.js'
 import type { MachineProblemFacts, TimeAheadFacts } from '../../telemetry/facts.js'
@@ -44,6 +45,7 @@ import { FileWatch } from './file-watch.js'
 import { mountedDatabase, Mounts } from '../databases/mounts.js'
 import { Applications } from '../standby/applications.js'
 import { StateWatch } from './state-watch.js'
+import { untilDone } from './until-done.js'
 
 /** How to create or open a typed partition. Without `timeoutMs`, `replicate` waits for as long as the cluster has no quorum. */
 export interface ReplicateOptions extends CallOptions {
@@ -75,11 +77,21 @@ export interface TypedPartitionPorts {
   readonly onProblem: (error: ClustorError) => void
 }
 
+interface Opened {
+  /** What the partition runs. */
+  readonly activation: Activation
+  /** Whether this node's replica may lack earlier writes, because it has no disk space. */
+  readonly isBehind: boolean
+}
+
+const notOpened: Opened = { activation: inactive, isBehind: false }
+
 /** What is behind each handle, for a node in a thread of its own. */
 export const accessOfHandle = new WeakMap<object, Required<MachineAccess> & LeadershipAccess>()
 
 const replicateKeys = keysOf<ReplicateOptions>({ timeoutMs: 0, signal: 0, replicas: 0, machine: 0 })
-const retryMs = 20
+/** So long before its deadline, `replicate` gives up on a replica without disk space, and uses the leader. */
+const leaderMs = 2_000
 /** As `replicas`. Each node that mounts a database needs a replica of it. */
 const everyNode = 0
 /** A partition that this node does not hold may be moved to it. */
@@ -193,14 +205,22 @@ export class TypedPartitions {
     const kinds = this.#kindsOf(definition, options.machine)
     assertInitialStateUnderAnyRules(code)
     const migrations = migrationsOfCode(code)
-    let activation = inactive
+    const { replicas, timeoutMs = Infinity } = options
+    // A program may go on to use this node's replica, but cannot count on one that may sleep.
+    const waitEndMs = this.#ports.host.sleepers.isEnabled
+      ? -Infinity
+      : performance.now() + Math.max(timeoutMs / 2, timeoutMs - leaderMs)
+    const open = (needsReplica: boolean): Promise<Opened> =>
+      this.#open(name, kinds, { replicas, needsReplica })
+    let opened = notOpened
     await untilDone(name, { ...options, closing: this.#closing.signal }, async () => {
-      activation = await this.#open(name, kinds, options)
-      if (isDatabase(activation) && migrations !== undefined)
+      const waitMs = waitEndMs - performance.now()
+      opened = await (waitMs > 0 ? giveUpAfter(waitMs, open(true)) : open(false))
+      if (isDatabase(opened.activation) && migrations !== undefined)
         await this.#databases.migrate(name, migrations)
-      return activation.version > 0
+      return opened.activation.version > 0
     })
-    const access = { ...this.#machineAccess(name, activation), ...this.#leadershipAccess(name) }
+    const access = { ...this.#machineAccess(name, opened), ...this.#leadershipAccess(name) }
     const handle = createReplicated<Definition>(code, access)
     accessOfHandle.set(handle, access)
     return handle
@@ -268,15 +288,13 @@ export class TypedPartitions {
     throw new ClustorError('ERR_INVALID_ARGUMENT', message)
   }
 
-  /** A program may go on to use this node's replica, so it waits for one that lacks disk space. It does without the replica if it
-   *  has a deadline, or if replicas sleep, so that it cannot count on one anyway. @returns what the partition runs. */
+  /** @param needsReplica whether it waits for this node's replica if that lacks disk space, instead of using the leader. */
   async #open(
     name: string,
     kinds: readonly string[],
-    { replicas, timeoutMs }: ReplicateOptions,
-  ): Promise<Activation> {
-    const { authority, reconciler, operations, forwarder, host } = this.#ports
-    const needsReplica = timeoutMs === undefined && !host.sleepers.isEnabled
+    { replicas, needsReplica }: Pick<ReplicateOptions, 'replicas'> & { needsReplica: boolean },
+  ): Promise<Opened> {
+    const { authority, reconciler, operations, forwarder, host, members } = this.#ports
     await (needsReplica ? reconciler.ready(name) : reconciler.readyForCalls(name))
     const known = authority.partition(name)?.machine
     if (known === undefined) {
@@ -293,22 +311,26 @@ export class TypedPartitions {
     await host.sleepers.wake(name, 'use')
     host.noteUse(name)
     const replica = this.#replica(name)
+    const isHolder = authority.holdersOf(name).some((holder) => holder.replica === members.self)
+    let isBehind = !needsReplica && isHolder && replica === undefined
     try {
       if (replica !== undefined) await this.#activations.settle(replica)
     } catch (error) {
       // The leader activates versions for a replica that is stalled.
-      if (!isFrozen(error) && (needsReplica || !isStalledRead(error))) throw error
+      isBehind = !needsReplica && isStalledRead(error)
+      if (!isBehind && !isFrozen(error)) throw error
     }
     const activation = await activationOf(machineAccessOf(forwarder.client, name), {})
     host.noteUse(name)
-    return activation
+    return { activation, isBehind }
   }
 
-  #machineAccess(name: string, active: Activation): Required<MachineAccess> {
+  #machineAccess(name: string, { activation, isBehind }: Opened): Required<MachineAccess> {
     return localAccess(
-      machineAccessOf(this.#ports.forwarder.client, name, active),
+      machineAccessOf(this.#ports.forwarder.client, name, activation),
       () => this.#usedReplica(name),
       this.transactions,
+      { isBehind },
     )
   }
 
@@ -358,47 +380,17 @@ export class TypedPartitions {
 const isFrozen = (error: unknown): boolean =>
   error instanceof ClustorError && error.code === 'ERR_FROZEN'
 
-/** Repeats an attempt until it returns true, through failures that waiting can end. */
-async function untilDone(
-  partition: string,
-  { timeoutMs, signal, closing }: CallOptions & { readonly closing: AbortSignal },
-  attempt: () => Promise<boolean>,
-): Promise<void> {
-  let obstacle = 'its replicas are not running, or have no version of the machine in common'
-  let end: (error: unknown) => void = () => undefined
-  const ended = new Promise<never>((_resolve, reject) => (end = reject))
-  const listening = new AbortController()
-  const abort = (): void =>
-    end(
-      closing.aborted
-        ? closing.reason
-        : new ClustorError('ERR_ABORTED', 'the caller aborted replicate'),
-    )
-  for (const each of [closing, signal]) each?.addEventListener('abort', abort, listening)
-  if (closing.aborted || signal?.aborted === true) abort()
-  const timeOut = (): void =>
-    end(
-      new ClustorError(
-        'ERR_TIMEOUT',
-        `partition ${partition} is not ready after ${timeoutMs} ms: ${obstacle}`,
-      ),
-    )
-  // A longer timeout would fire at once.
-  const timer = (timeoutMs ?? Infinity) < 2 ** 31 ? setTimeout(timeOut, timeoutMs) : undefined
-  const failed = (error: unknown): false => {
-    if (!(error instanceof ClustorError)) throw error
-    // A rollback, a repair or a verdict closes the replica, and opens another.
-    const isReopening = error.code === 'ERR_CLOSED' && !closing.aborted
-    // The node's own session has belonged to an earlier partition of this name, or to a history before a rollback.
-    const isNewHistory = error.code === 'ERR_HISTORY_CHANGED'
-    if (!error.retryable && !isReopening && !isNewHistory) throw error
-    obstacle = error.message
-    return false
-  }
+/** Ends an attempt that needs this node's replica, if another one will follow that does not. */
+async function giveUpAfter(waitMs: number, attempt: Promise<Opened>): Promise<Opened> {
+  if (waitMs >= 2 ** 31) return attempt
+  const late = Promise.withResolvers<Opened>()
+  const timer = setTimeout(late.resolve, waitMs, notOpened).unref()
   try {
-    while (!(await Promise.race([ended, attempt().catch(failed)]))) await pause(retryMs)
+    return await Promise.race([attempt, late.promise])
+  } catch (error) {
+    if (!(error instanceof ClustorError) || !isDueToNoSpace(error)) throw error
+    return notOpened
   } finally {
     clearTimeout(timer)
-    listening.abort()
   }
 }
