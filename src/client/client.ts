@@ -10,7 +10,7 @@ import type { PartitionCalls } from '../key-value/calls.js'
 import { KeyValueClient } from '../key-value/client.js'
 import { checkedCode } from '../machine/definition.js'
 import { writeTimeLeft } from '../machine/entries/caller-time.js'
-import { typedKind } from '../machine/entries/entries.js'
+import { activationQuery, typedKind } from '../machine/entries/entries.js'
 import { createHandle, untilActive } from '../machine/handle.js'
 import type { AnyDefinition, MachineAccess, MachineHandle } from '../machine/handle.js'
 import { inactive } from '../machine/metadata/machine-code.js'
@@ -113,6 +113,9 @@ export let clientOfNode: (parts: NodeClientParts) => Client
 /** Connects to an endpoint before any request needs it, unless the client is connected to it. Not public. */
 export let connectAhead: (client: Client, endpoint: string) => void
 
+/** How far the leader of a typed partition has applied its log. Not public. */
+export let appliedIndexAtLeader: (client: Client, partition: string) => Promise<number>
+
 /** The way to a typed partition through a client. With the partition's activation, calls may say how long they wait. Not public. */
 export let machineAccessOf: (
   client: Client,
@@ -155,6 +158,12 @@ export class Client {
         random: processRandom,
       })
     connectAhead = (client, endpoint) => void client.#pool.get(endpoint)
+    appliedIndexAtLeader = async (client, partition) => {
+      const target = machineTarget(partition, typedKind)
+      const write: RepeatableRequest['write'] = (writer, tag) =>
+        writeQuery(writer, tag, 'linearizable', activationQuery)
+      return (await client.#access(target).requests.send({ partition: target, write }, {})).index
+    }
     operateAtLeader = async (client, partition, operation, options) => {
       const write: RepeatableRequest['write'] = (writer, tag) =>
         writeOperate(writer, tag, operation)

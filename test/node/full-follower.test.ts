@@ -147,7 +147,6 @@ test('a local query has the writes from before its handle, and later needs no le
 
   disk.free()
   await until(() => !isBehind(crowd))
-  await countLocally()
   crowd.kill('n1')
   crowd.kill('n2')
   t.is(await countLocally(), missedCount)
@@ -163,6 +162,37 @@ test('replicate does without its own replica if replicas sleep', async (t) => {
 
   t.is(count, 1)
   t.is(crowd.status('n3', 'tenant'), undefined)
+})
+
+test('a live query goes on through the leader', async (t) => {
+  const { crowd } = await leaveBehind(t, 'tally')
+
+  const counts = await crowd.on('n3', async (node) => {
+    const { commands, live } = await handles.tally(node)
+    const seen: number[] = []
+    for await (const value of live.count()) {
+      if (seen.push(value) === 2) break
+      await commands.add('small')
+    }
+    return seen
+  })
+
+  t.deepEqual(counts, [missedCount, missedCount + 1])
+})
+
+test('a deadline of replicate does not restart an attempt on healthy nodes', async (t) => {
+  const crowd = await Crowd.start(t, { machines: { tally } })
+  await crowd.on('n3', handles.tally)
+  await crowd.lead('tenant', 'n1')
+  for (const name of crowd.names) currentWorld()!.machine(name).turnMs = 20
+  const timeWith = async (timeoutMs?: number): Promise<number> => {
+    const startMs = performance.now()
+    await crowd.on('n3', (node) => node.replicate('tenant', tally, { timeoutMs }))
+    return performance.now() - startMs
+  }
+  await timeWith()
+
+  await t.notThrowsAsync(timeWith(Math.ceil(1.4 * (await timeWith()))))
 })
 
 test('a query names the disk if it finds no leader', async (t) => {

@@ -17,6 +17,7 @@ import type {
   SqlPartition,
 } from '../../machine/entries/sql-partition.js'
 import type { MachineAccess, MachineQueryOptions } from '../../machine/handle.js'
+import { liveMark } from '../../machine/runtime/live-queries.js'
 import type { TypedMachine } from '../../machine/runtime/typed-machine.js'
 import { isStalledRead } from '../../replica/reads/stalled-read.js'
 import type { Replica } from '../../replica/replica.js'
@@ -37,21 +38,19 @@ const confirmationMs = 1_000
 const confirmedMs = new WeakMap<Replica, number>()
 
 /** @param replicaOf returns this node's replica of the partition, which may come and go.
- *  @param isBehind the replica may lack earlier writes. Even a `local` read of a handle has those that were made before the handle. */
+ *  @param missedIndex of a write from before the handle that the replica may lack, or 0. Even a `local` query must see that write. */
 export function localAccess(
   remote: Required<MachineAccess>,
   replicaOf: () => Replica | undefined,
   transactions: OpenTransactions,
-  { isBehind }: { readonly isBehind: boolean },
+  missedIndex: number,
 ): Required<MachineAccess> & SqlPartition {
   const sendToLeader = transactions.watch(remote.statements)
-  let behindMs = isBehind ? performance.now() : null
   const effective = (options: MachineQueryOptions): MachineQueryOptions => {
-    if (behindMs === null || options.consistency !== 'local') return options
-    const replica = replicaOf()
-    if (replica === undefined || (confirmedMs.get(replica) ?? -Infinity) < behindMs)
-      return { ...options, consistency: 'linearizable' }
-    behindMs = null
+    if (missedIndex === 0 || options.consistency !== 'local') return options
+    const appliedIndex = replicaOf()?.readLocal(() => null).appliedIndex ?? 0
+    if (appliedIndex < missedIndex) return { ...options, consistency: 'linearizable' }
+    missedIndex = 0
     return options
   }
   return {
@@ -128,7 +127,8 @@ function isCurrent(replica: Replica | undefined): Promise<boolean> {
 async function unlessLocalOnly(answer: Promise<Uint8Array>): Promise<Uint8Array | null> {
   try {
     const reply = await answer
-    return isUnknownCall(reply) ? null : reply
+    const result = reply[0] === liveMark ? reply.subarray(1) : reply
+    return result.length > 0 && isUnknownCall(result) ? null : reply
   } catch (error) {
     if (error instanceof ClustorError && error.code === 'ERR_TOO_LARGE') return null
     throw error

@@ -5,7 +5,7 @@ import type { NodeVolumes } from '../common/node-volumes.js'
 import { localAccess } from '../databases/local-access.js'
 import { migrationsOfCode } from '../../database/runtime/database.js'
 import { ClustorError } from '../../base/errors.js'
-import { machineAccessOf } from '../../client/client.js'
+import { appliedIndexAtLeader, machineAccessOf } from '../../client/client.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import { readPartitionName } from '../../config/settings.js'
 import type { ClusterAdministration } from '../../control-plane/administration.js'
@@ -80,11 +80,11 @@ export interface TypedPartitionPorts {
 interface Opened {
   /** What the partition runs. */
   readonly activation: Activation
-  /** Whether this node's replica may lack earlier writes, because it has no disk space. */
-  readonly isBehind: boolean
+  /** How far the leader had applied, if this node's replica is behind for lack of disk space; otherwise 0. */
+  readonly missedIndex: number
 }
 
-const notOpened: Opened = { activation: inactive, isBehind: false }
+const notOpened: Opened = { activation: inactive, missedIndex: 0 }
 
 /** What is behind each handle, for a node in a thread of its own. */
 export const accessOfHandle = new WeakMap<object, Required<MachineAccess> & LeadershipAccess>()
@@ -214,8 +214,7 @@ export class TypedPartitions {
       this.#open(name, kinds, { replicas, needsReplica })
     let opened = notOpened
     await untilDone(name, { ...options, closing: this.#closing.signal }, async () => {
-      const waitMs = waitEndMs - performance.now()
-      opened = await (waitMs > 0 ? giveUpAfter(waitMs, open(true)) : open(false))
+      opened = await preferReplica(waitEndMs - performance.now(), open)
       if (isDatabase(opened.activation) && migrations !== undefined)
         await this.#databases.migrate(name, migrations)
       return opened.activation.version > 0
@@ -321,16 +320,17 @@ export class TypedPartitions {
       if (!isBehind && !isFrozen(error)) throw error
     }
     const activation = await activationOf(machineAccessOf(forwarder.client, name), {})
+    const missedIndex = isBehind ? await appliedIndexAtLeader(forwarder.client, name) : 0
     host.noteUse(name)
-    return { activation, isBehind }
+    return { activation, missedIndex }
   }
 
-  #machineAccess(name: string, { activation, isBehind }: Opened): Required<MachineAccess> {
+  #machineAccess(name: string, { activation, missedIndex }: Opened): Required<MachineAccess> {
     return localAccess(
       machineAccessOf(this.#ports.forwarder.client, name, activation),
       () => this.#usedReplica(name),
       this.transactions,
-      { isBehind },
+      missedIndex,
     )
   }
 
@@ -380,13 +380,17 @@ export class TypedPartitions {
 const isFrozen = (error: unknown): boolean =>
   error instanceof ClustorError && error.code === 'ERR_FROZEN'
 
-/** Ends an attempt that needs this node's replica, if another one will follow that does not. */
-async function giveUpAfter(waitMs: number, attempt: Promise<Opened>): Promise<Opened> {
-  if (waitMs >= 2 ** 31) return attempt
+/** Gives an attempt that needs this node's replica some time. After that, it competes with one that does not. */
+async function preferReplica(
+  waitMs: number,
+  open: (needsReplica: boolean) => Promise<Opened>,
+): Promise<Opened> {
+  if (!(waitMs > 0)) return open(false)
+  if (waitMs >= 2 ** 31) return open(true)
   const late = Promise.withResolvers<Opened>()
-  const timer = setTimeout(late.resolve, waitMs, notOpened).unref()
+  const timer = setTimeout(() => late.resolve(open(false)), waitMs).unref()
   try {
-    return await Promise.race([attempt, late.promise])
+    return await Promise.race([open(true), late.promise])
   } catch (error) {
     if (!(error instanceof ClustorError) || !isDueToNoSpace(error)) throw error
     return notOpened
