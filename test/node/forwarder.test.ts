@@ -1,5 +1,6 @@
 /** A node's own handles need no client port. */
 import { test } from '../sim/world/virtual-test.js'
+import { setTimeout as pause } from 'node:timers/promises'
 
 import { KeyValueMachine } from '../../src/index.js'
 import { Crowd, three } from '../cluster/crowd.js'
@@ -32,4 +33,19 @@ test('they work in a cluster without client ports', async (t) => {
   await writeEverywhere(crowd)
 
   t.truthy(await crowd.on('n2', (node) => node.keyValue('default').get('n1 to n3')))
+})
+
+test('nodes that displace each other at a peer connect ahead less and less often', async (t) => {
+  const crowd = await Crowd.start(t, { machines, clientListen: 'none', clientConnectionsMax: 1 })
+  let acceptedCount = 0
+  for (const { server } of currentWorld()!.network.places.values())
+    server?.on('connection', () => (acceptedCount += 1))
+  for (const name of three) await crowd.on(name, (node) => node.keyValue('default').put(name, ''))
+
+  await pause(20_000)
+  const early = acceptedCount
+  await pause(20_000)
+  const late = acceptedCount - early
+
+  t.true(late > 0 && late <= early / 3, `${early} connections, and then ${late}`)
 })
