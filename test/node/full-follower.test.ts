@@ -51,13 +51,17 @@ function fillDisk(leftBytes: number): Disk {
   return disk
 }
 
-/** Fills the disk of n3, and writes more to a tenant than n3 can store. */
 async function leaveBehind(t: ExecutionContext, kind: keyof typeof handles, onFullNode?: Machines) {
   const crowd = await Crowd.start(t, { machines: { shop, tally } })
   if (onFullNode !== undefined) {
     await crowd.stop('n3')
     await crowd.open('n3', { machines: onFullNode })
   }
+  return { crowd, disk: await writePastFullDisk(crowd, kind) }
+}
+
+/** Fills the disk of n3, and writes more to a tenant than n3 can store. */
+async function writePastFullDisk(crowd: Crowd, kind: keyof typeof handles): Promise<Disk> {
   await crowd.on('n1', (node): Promise<unknown> => handles[kind](node))
   await crowd.lead('tenant', 'n1')
   await until(() => !isBehind(crowd))
@@ -67,7 +71,7 @@ async function leaveBehind(t: ExecutionContext, kind: keyof typeof handles, onFu
     for (let written = 0; written < missedCount; written++)
       await commands.add(randomBytes(200_000).toString('hex'))
   })
-  return { crowd, disk }
+  return disk
 }
 
 for (const kind of ['shop', 'tally'] as const) {
@@ -150,6 +154,21 @@ test('a local query has the writes from before its handle, and later needs no le
   crowd.kill('n1')
   crowd.kill('n2')
   t.is(await countLocally(), missedCount)
+})
+
+test('a local query needs no leader if its replica has caught up and fallen asleep', async (t) => {
+  const crowd = await Crowd.start(t, { machines: { shop }, sleepAfterMs: 5_000 })
+  const disk = await writePastFullDisk(crowd, 'shop')
+  const { queries } = await crowd.on('n3', handles.shop)
+  t.true(isBehind(crowd))
+
+  disk.free()
+  await crowd.untilAsleep('tenant')
+  crowd.kill('n1')
+  crowd.kill('n2')
+
+  const counting = crowd.on('n3', () => queries.count(undefined, { consistency: 'local' }))
+  t.is(await counting, missedCount)
 })
 
 test('replicate does without its own replica if replicas sleep', async (t) => {

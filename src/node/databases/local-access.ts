@@ -38,21 +38,18 @@ const confirmationMs = 1_000
 const confirmedMs = new WeakMap<Replica, number>()
 
 /** @param replicaOf returns this node's replica of the partition, which may come and go.
- *  @param missedIndex of a write from before the handle that the replica may lack, or 0. Even a `local` query must see that write. */
+ *  @param isBehind tells whether the replica lacks a write from before the handle. Even a `local` query must see that write. */
 export function localAccess(
   remote: Required<MachineAccess>,
   replicaOf: () => Replica | undefined,
   transactions: OpenTransactions,
-  missedIndex: number,
+  isBehind: () => boolean,
 ): Required<MachineAccess> & SqlPartition {
   const sendToLeader = transactions.watch(remote.statements)
-  const effective = (options: MachineQueryOptions): MachineQueryOptions => {
-    if (missedIndex === 0 || options.consistency !== 'local') return options
-    const appliedIndex = replicaOf()?.readLocal(() => null).appliedIndex ?? 0
-    if (appliedIndex < missedIndex) return { ...options, consistency: 'linearizable' }
-    missedIndex = 0
-    return options
-  }
+  const effective = (options: MachineQueryOptions): MachineQueryOptions =>
+    options.consistency === 'local' && isBehind()
+      ? { ...options, consistency: 'linearizable' }
+      : options
   return {
     ...remote,
     query: (request, given) => {

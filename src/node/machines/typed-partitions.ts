@@ -326,12 +326,20 @@ export class TypedPartitions {
   }
 
   #machineAccess(name: string, { activation, missedIndex }: Opened): Required<MachineAccess> {
+    let isBehind = missedIndex > 0
     return localAccess(
       machineAccessOf(this.#ports.forwarder.client, name, activation),
       () => this.#usedReplica(name),
       this.transactions,
-      missedIndex,
+      () => (isBehind &&= this.#appliedIndexOf(name) < missedIndex),
     )
+  }
+
+  /** How far this node's replica has applied, or had when it fell asleep; 0 if that is unknown. */
+  #appliedIndexOf(name: string): number {
+    const { sleeper } = this.#ports.host.supervisor.get(name) ?? {}
+    if (sleeper?.seemsAsleep === true) return sleeper.note?.anchor.index ?? 0
+    return this.#replica(name)?.readLocal(() => null).appliedIndex ?? 0
   }
 
   #leadershipAccess(partition: string): LeadershipAccess {
