@@ -6,6 +6,7 @@ import { closingCountOn } from './evictions.js'
 import type { WorldOperator } from './operator.js'
 import type { Resources } from './runtime/process.js'
 import { find } from './runtime/syscalls.js'
+import type { Applications } from './workload/applications.js'
 
 /** A leader tries to close its partition at least every ten seconds, and may have to upload and compare it first. */
 const closeMs = 30_000
@@ -16,6 +17,8 @@ const growthBytesMax = 256 * 1024
 const wakeBytes = 3 * 12 * 1024
 /** The longest timeout of a call that the clients may have left behind. A database also waits for their read-only transactions. */
 const callMs = 20_000
+/** A write leaves timers behind for a while. The longest is the log's, for the default `syncStallMs` of 5 s. */
+const afterWriteMs = 6_000
 const sampleCount = 30
 /** For each node. A process that has led or served may have a few more than a new one. */
 const spareTimers = 2
@@ -98,18 +101,23 @@ export class Costs {
 
   /** The steps have changed the nodes and partitions, so the level is that of the same cluster after a restart. No client may run.
    *  @param rest waits until the cluster has converged, and its idle partitions have closed.
-   *  @param databases these must close too, once the read-only transactions that the clients have abandoned have expired. */
-  async checkLeaks(rest: () => Promise<void>, databases: readonly string[]): Promise<void> {
+   *  @param databases these must close too, once the read-only transactions that the clients have abandoned have expired.
+   *  @param applications these must keep running, and pause for each sample. */
+  async checkLeaks(
+    rest: () => Promise<void>,
+    databases: readonly string[],
+    applications: Applications | null,
+  ): Promise<void> {
     const { nodes, journal, program } = this.#operator
     const lingerMs = program.becomesDatabase ? snapshotIdleMs : callMs
     await Promise.all([rest(), sleep(lingerMs)])
     await this.checkClosing(databases)
-    const used = await this.#sample()
+    const used = await this.#sampleWithout(applications)
     await Promise.all(nodes.names.map((name) => nodes.restart(name)))
     await this.#openOneDatabase()
     await rest()
     await this.checkClosing(databases)
-    const fresh = await this.#sample()
+    const fresh = await this.#sampleWithout(applications)
     // A restart may bring another format, for whose conversion each database closes its file once.
     for (const [kind, count] of await this.#sample())
       if (kind.endsWith('/state.db') && (fresh.get(kind) ?? 0) === 0) fresh.set(kind, count)
@@ -131,6 +139,15 @@ export class Costs {
     await this.#operator.converge()
     await using client = await traffic.connect()
     await tenants.verify(client, tenant, false)
+  }
+
+  /** Applications write at random times, so one sample would count the timers of a write and the other would not. */
+  #sampleWithout(applications: Applications | null): Promise<Level> {
+    if (applications === null) return this.#sample()
+    return applications.whilePaused(async () => {
+      await sleep(afterWriteMs)
+      return this.#sample()
+    })
   }
 
   /** The lowest counts over a while: periodic work comes and goes, and a leak stays. */

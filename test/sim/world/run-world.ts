@@ -268,10 +268,10 @@ class Run implements SeedState {
       await operator.converge()
       await sleep(Math.max(0, tenants.lastDueMs - Date.now()))
       if (this.#has('sleep')) await costs.checkClosing(operator.idlePartitions)
-      // An application that writes keeps timers, so both levels need one.
+      // An active application keeps timers, so both levels need one.
       await this.applications?.checkHistory()
     }
-    await costs.checkLeaks(rest, isTypedIdle ? [typedPartition] : [])
+    await costs.checkLeaks(rest, isTypedIdle ? [typedPartition] : [], this.applications)
     await this.#verifyFeatures(true)
   }
 

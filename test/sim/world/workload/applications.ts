@@ -34,6 +34,7 @@ export class Applications {
   readonly #starts = new Map<number, number>()
   #writeCount = 0
   #isStopping = false
+  #isPaused = false
   /** Identifies the period in which no write has been abandoned; null while some may be. */
   #period: object | null = {}
 
@@ -67,6 +68,16 @@ export class Applications {
     this.#starts.clear()
     await procedure()
     this.#period = {}
+  }
+
+  /** Runs a procedure while the applications stay active, but begin no call. */
+  async whilePaused<Result>(procedure: () => Promise<Result>): Promise<Result> {
+    this.#isPaused = true
+    try {
+      return await procedure()
+    } finally {
+      this.#isPaused = false
+    }
   }
 
   async end(name: string, how: 'stopped' | 'crashed'): Promise<void> {
@@ -166,7 +177,7 @@ export class Applications {
   /** Ends with its process, or when its node closes. */
   async #repeat(name: string, call: () => Promise<void>): Promise<void> {
     while (this.#around.operator.program.runs(name)) {
-      await call().catch(ignoreFailure)
+      if (!this.#isPaused) await call().catch(ignoreFailure)
       const { random } = this.#around
       await sleep(
         integerBetween(random, 1, anyOf(random, this.isBusy ? [5, 150] : [150, 4_000])),
