@@ -110,7 +110,9 @@ export class Costs {
   ): Promise<void> {
     const { nodes, journal, program } = this.#operator
     const lingerMs = program.becomesDatabase ? snapshotIdleMs : callMs
-    await Promise.all([rest(), sleep(lingerMs)])
+    // The pause before the sample is a part of this time.
+    const pauseMs = applications === null ? 0 : afterWriteMs
+    await Promise.all([rest(), sleep(lingerMs - pauseMs)])
     await this.checkClosing(databases)
     const used = await this.#sampleWithout(applications)
     await Promise.all(nodes.names.map((name) => nodes.restart(name)))
