@@ -7,6 +7,7 @@ import { packageRoot } from '../steps.mjs'
 import { hasZig } from '../release/zig.mjs'
 import { filesOf, processStep } from '../suite/files.mjs'
 import { lastRelease } from './changed-files.mjs'
+import { productOf } from './inputs.mjs'
 import { lateOptimizer } from './late-optimizer.mjs'
 import { releaseParts } from './release-plan.mjs'
 
@@ -20,6 +21,8 @@ import { releaseParts } from './release-plan.mjs'
  */
 
 const cores = os.availableParallelism()
+/** So many SQLite test files take a slow core about a third of a job's time limit. */
+const filesPerPartMax = 20
 const nativeTests = ['native/test/']
 const deliveryTest = 'src/services/caxton/test/simulation/delivery.test.ts'
 
@@ -185,8 +188,11 @@ function simulations(scope) {
       // It runs two simulations for each of about a hundred bugs.
       secondsMax: 45 * 60,
     }),
-    nodeSqlite('node-sqlite', (file) => !isOfSqliteCluster(file)),
-    testJob('product-tests', filesOf('products')),
+    ...inParts(
+      'node-sqlite',
+      nodeSqliteFiles((file) => !isOfSqliteCluster(file)),
+    ),
+    ...productTests(),
     testJob('node-safety', filesOf('slow').filter(isOfNode)),
     testJob(
       'slow-tests',
@@ -347,14 +353,29 @@ function releaseOnly() {
   )
 }
 
+/** @returns {Job[]} one for each product */
+function productTests() {
+  const filesByProduct = Map.groupBy(filesOf('products'), productOf)
+  return [...filesByProduct].map(([product, files]) => testJob(`${product}-tests`, files))
+}
+
+/**
+ * @param {(file: string) => boolean} isChosen
+ * @returns {string[]} SQLite tests that can run with node:sqlite
+ */
+function nodeSqliteFiles(isChosen) {
+  return filesOf('sqlite').filter((file) => file.startsWith('test/') && isChosen(file))
+}
+
 /**
  * @param {string} name
- * @param {(file: string) => boolean} isChosen
- * @returns {Job} SQLite tests with node:sqlite
+ * @param {string[]} files
+ * @returns {Job[]} `NAME-1`, `NAME-2` and so on, which get the files in turn
  */
-function nodeSqlite(name, isChosen) {
-  const files = filesOf('sqlite').filter((file) => file.startsWith('test/'))
-  return testJob(name, files.filter(isChosen))
+function inParts(name, files) {
+  const count = Math.ceil(files.length / filesPerPartMax)
+  const filesByPart = Map.groupBy(files, (_, position) => (position % count) + 1)
+  return [...filesByPart].map(([part, own]) => testJob(`${name}-${part}`, own))
 }
 
 /**
@@ -367,23 +388,17 @@ function packageAndDrivers(scope) {
   const withBetterSqlite = [...filesOf('database'), ...sqliteFiles].filter(
     (file) => !isOfSqliteCluster(file),
   )
-  const betterSqlite = (name, isOwn) => ({
-    ...testJob(
-      name,
-      withBetterSqlite.filter((file) => ofBetterSqlite.test(file) === isOwn),
-    ),
-    environment: { SQL_DRIVER: 'better-sqlite3' },
-  })
+  const ownFiles = withBetterSqlite.filter((file) => ofBetterSqlite.test(file))
+  const repeatedFiles = withBetterSqlite.filter((file) => !ownFiles.includes(file))
+  const environment = { SQL_DRIVER: 'better-sqlite3' }
   const firstStart = 'scripts/ci/first-start.sh'
   return [
-    nodeSqlite('node-sqlite-clusters', isOfSqliteCluster),
+    testJob('node-sqlite-clusters', nodeSqliteFiles(isOfSqliteCluster)),
     withLibraries('test/libraries'),
     ...packaging(scope),
-    betterSqlite('better-sqlite3', true),
-    optional(
-      scope,
-      'it repeats node-sqlite with the other driver',
-      betterSqlite('better-sqlite3-more', false),
+    { ...testJob('better-sqlite3', ownFiles), environment },
+    ...inParts('better-sqlite3-more', repeatedFiles).map((job) =>
+      optional(scope, 'it repeats node-sqlite with the other driver', { ...job, environment }),
     ),
     {
       ...testJob('better-sqlite3-clusters', sqliteFiles.filter(isOfSqliteCluster)),
