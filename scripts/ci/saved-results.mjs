@@ -32,9 +32,21 @@ export class SavedResults {
 
   /**
    * @param {Job} job
-   * @returns {Run | undefined} its last run with the same inputs, unless a later run with others has failed
+   * @returns {Run | undefined} its own last pass or failure; or else its pass with `--all`, which has run at least the same tests
    */
   find(job) {
+    const own = this.#findExactly(job)
+    if (own !== undefined && own.verdict !== 'out-of-time') return own
+    const environment = { ...job.environment, CLUSTOR_TEST_ALL: 'true' }
+    const withAll = this.#findExactly({ ...job, environment })
+    return withAll?.verdict === 'passed' ? withAll : own
+  }
+
+  /**
+   * @param {Job} job
+   * @returns {Run | undefined} its last run with the same inputs, unless a later run with others has failed
+   */
+  #findExactly(job) {
     const run = this.#history.find(job.name, this.#hashOf(job))
     // The failure may be on these very files, as when the job was run by its name or with another seed.
     return run?.verdict === 'failed' || !this.#history.hasFailed(job.name) ? run : undefined

@@ -114,6 +114,25 @@ test('a pass is reused only with the same files, command and variables', (t) => 
   t.deepEqual(verdictsOf([passing], checkout), ['passed'])
 })
 
+test('a pass with --all replaces the usual job, but not the reverse', (t) => {
+  const usual = { ...job('true'), environment: { CLUSTOR_TEST_ALL: 'false' } }
+  const withAll = { ...usual, environment: { CLUSTOR_TEST_ALL: 'true' } }
+
+  t.deepEqual(verdictsOf([withAll, usual], newCheckout(t)), ['passed', 'reused'])
+  t.deepEqual(verdictsOf([usual, withAll], newCheckout(t)), ['passed', 'passed'])
+})
+
+test('a pass with --all does not hide a failure of the usual job on the same files', (t) => {
+  const checkout = newCheckout(t)
+  const script = job('test "$CLUSTOR_TEST_ALL$OTHER" != false')
+  const withAll = { ...script, environment: { CLUSTOR_TEST_ALL: 'true' } }
+  const usual = { ...script, environment: { CLUSTOR_TEST_ALL: 'false' } }
+  const other = { ...script, environment: { ...usual.environment, OTHER: 'yes' } }
+  verdictsOf([withAll, usual, other], { ...checkout, reusesResults: false })
+
+  t.deepEqual(verdictsOf([usual], checkout), ['failed'])
+})
+
 test('a pass is not reused after a failure with other variables', (t) => {
   const checkout = newCheckout(t)
   const usual = job('test -z "$FAILS"')
