@@ -2,6 +2,7 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { DatabaseSync } from 'node:sqlite'
+import { setTimeout as sleep } from 'node:timers/promises'
 import ava from 'ava'
 import type { ExecutionContext } from 'ava'
 
@@ -42,15 +43,18 @@ function startOtherDriver(t: ExecutionContext): (...call: unknown[]) => Promise<
   }
 }
 
+// All tests run one at a time: together they would report nothing for longer than ava waits on busy cores.
 for (const seed of seeds) {
-  ava(`a database agrees with its plain driver, seed ${seed}`, (t) => {
+  ava.serial(`a database agrees with its plain driver, seed ${seed}`, async (t) => {
+    // The previous result is only reported in a later turn of the event loop.
+    await sleep(1)
     const { log, rows } = record(newDirectory(t), seed, rulesOf(seed))
 
     t.deepEqual(replay(newDirectory(t), log), rows)
     t.deepEqual(replay(newDirectory(t), log, 'javascript'), rows)
   })
 
-  ava(
+  ava.serial(
     `a page log agrees with the plain driver, and gives a replica the same bytes, seed ${seed}`,
     async (t) => {
       const { log, rows } = await recordPages(newDirectory(t), seed)
@@ -60,7 +64,6 @@ for (const seed of seeds) {
   )
 }
 
-// One at a time: together they would report nothing for longer than ava waits on busy cores.
 for (const seed of seeds) {
   ava.serial(`each driver replays what the other has recorded, seed ${seed}`, async (t) => {
     const inChild = startOtherDriver(t)

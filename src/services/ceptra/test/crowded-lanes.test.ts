@@ -1,4 +1,6 @@
-import test from 'ava'
+import { setTimeout as sleep } from 'node:timers/promises'
+import ava from 'ava'
+import type { ExecutionContext } from 'ava'
 import { decodeState, digestOf, encodeState } from '../engine/codec.js'
 import { currentFlags } from '../engine/installed.js'
 import { bestRunOf } from '../engine/rules/patterns/best-run.js'
@@ -13,6 +15,14 @@ import type { LaneEvent, ModelSequence } from './support/sequence-oracle.js'
 import { alertsOf, openCountAt, ruleOf } from './support/sequence-oracle.js'
 
 Error.stackTraceLimit = 0
+
+/** Lets ava report each result before the next test blocks the event loop. Together they take longer than it waits on busy cores. */
+function test(title: string, run: (t: ExecutionContext) => void): void {
+  ava.serial(title, async (t) => {
+    await sleep(1)
+    run(t)
+  })
+}
 
 const linesOf = (events: readonly LaneEvent[]): object[] => [
   ...events.map((event) => at(event.n, { host: 'h', ...event })),
