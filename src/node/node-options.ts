@@ -7,7 +7,7 @@ import type { Credentials } from '../security/credentials.js'
 import type { Logger } from '../telemetry/logger.js'
 import type { MetricsRegistry } from '../telemetry/registry.js'
 import type { KeyRing } from '../wal/key-ring.js'
-import type { Machines } from './control/keeper.js'
+import type { Machines } from './control/directory-reconciler.js'
 
 /** A member of the cluster: where the other nodes and where clients reach it, `host:port`. */
 export interface MemberAddresses {

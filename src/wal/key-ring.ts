@@ -14,9 +14,8 @@ type ActiveEpochs = Pick<KeyRingKeys, 'activeDek' | 'activeMac'>
 
 /** What a log under a ring may hold. */
 export interface KeyRingOptions {
-  /** Whether segments may lack the protection that an active key gives: those from before the log had keys. An attacker
-   *  who can write to the disk can make such a segment and put it in the place of an encrypted one, so by default it is refused
-   *  with ERR_LOG_UNPROTECTED. Meant for the time until `rewriteDirectory` has protected them. Default false. */
+  /** Accepts segments from before the log had keys, until `rewriteDirectory` has protected them. An attacker who can write to the disk
+   *  can forge such a segment. Default false: it is refused with ERR_LOG_UNPROTECTED. */
   readonly allowPlain?: boolean | undefined
 }
 

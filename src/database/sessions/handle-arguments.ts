@@ -11,9 +11,8 @@ export interface SqlReadOptions {
   /** Lets a node answer reads outside a transaction without asking the leader. They may then miss what other processes or threads have
    *  written within this many milliseconds, but never a write of the calling thread. Default: 0, which makes every read linearizable. */
   readonly staleMs?: number | undefined
-  /** Runs the interactive transactions of a node's own handle on that node, where they share commits. That is far faster under load,
-   *  but one may read writes that are not committed yet. Its `COMMIT` or `ROLLBACK` then fails if they are lost.
-   *  With false, they run on the leader. Default: true for `sqlClient`. Those of `libsql()` run on that node too, but read only commits. */
+  /** Whether interactive transactions run on the caller's node instead of the leader, and share commits. They may then read uncommitted
+   *  writes, and fail if those are lost. Default: true for `sqlClient`; those of `libsql()` run locally, but read only committed data. */
   readonly localTransactions?: boolean | undefined
 }
 

@@ -214,7 +214,7 @@ export class Adoption {
     await this.#record({ ...members.belonging, ...theirs, replica: members.self })
   }
 
-  /** The partitions are recorded with it: the keeper moves a directory that is not listed to the trash. */
+  /** The partitions are recorded with it: the directory reconciler moves a directory that is not listed to the trash. */
   #record(belonging: Belonging): Promise<void> {
     return this.#ports.members.belongTo({ ...belonging, partitions: this.partitions })
   }

@@ -22,7 +22,7 @@ import type { PeerNetwork } from '../members/peer-network.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
 import type { SleepNote } from '../replicas/sleep-note.js'
-import type { Machines } from './keeper.js'
+import type { Machines } from './directory-reconciler.js'
 
 export interface BalanceSurveyPorts {
   readonly config: NodeConfig

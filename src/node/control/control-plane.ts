@@ -34,8 +34,8 @@ import type { Authority } from './authority.js'
 import { encodeControlCommand } from './control-machine.js'
 import type { ControlMachine } from './control-machine.js'
 import { PlacementSource } from './placement-source.js'
-import { Keeper } from './keeper.js'
-import type { Machines } from './keeper.js'
+import { DirectoryReconciler } from './directory-reconciler.js'
+import type { Machines } from './directory-reconciler.js'
 import { Trash } from '../replicas/copies.js'
 import type { UnusedCopies } from '../replicas/unused-copies.js'
 import type { LeaderCalls } from './leader-calls.js'
@@ -94,8 +94,8 @@ export class ControlPlane {
     followers: (name) => (name === controlPartition ? this.#leavingFollowers() : null),
   })
   readonly #ports: ControlPlanePorts
-  readonly #keeper: Keeper
-  /** What `_control` said last is written down, and then the keeper hears of it. */
+  readonly #directoryReconciler: DirectoryReconciler
+  /** What `_control` said last is written down, and then the directory reconciler hears of it. */
   #following: Promise<void> = Promise.resolve()
   /** Until the logs found at the start are open, it is not known which of them were recovered while the node was stopped. */
   #firstOpened: Promise<void> = Promise.resolve()
@@ -124,7 +124,7 @@ export class ControlPlane {
       },
       onProblem,
     })
-    this.#keeper = new Keeper({
+    this.#directoryReconciler = new DirectoryReconciler({
       trash: new Trash(config.dataDir, () => members.self),
       machines,
       held: () => members.held,
@@ -134,7 +134,8 @@ export class ControlPlane {
       openSlots: host.supervisor.openSlots,
       open: async (wanted, stateMachine) => {
         const { name, created, founders } = wanted
-        const hasChanged = (): boolean => (this.#keeper.wishOf(name)?.holders.index ?? 0) > 0
+        const hasChanged = (): boolean =>
+          (this.#directoryReconciler.wishOf(name)?.holders.index ?? 0) > 0
         const origin = { name, created, founders, isTenant: isTenant(wanted), hasChanged }
         const partition = await host.want({ ...origin, stateMachine, requester: 'cluster' })
         await Promise.allSettled([partition.settled()])
@@ -152,9 +153,9 @@ export class ControlPlane {
   /** Takes part in `_control`, and opens what it wanted last: for that a restarted node needs nobody. */
   async start(): Promise<void> {
     const { members, host, tasks, authority } = this.#ports
-    this.#keeper.want(this.#heldHere(members.belonging ?? emptyControlState))
-    // A failure is reported by the keeper.
-    this.#firstOpened = this.#keeper.settled().catch(() => undefined)
+    this.#directoryReconciler.want(this.#heldHere(members.belonging ?? emptyControlState))
+    // A failure is reported by the directory reconciler.
+    this.#firstOpened = this.#directoryReconciler.settled().catch(() => undefined)
     const stateMachine = (): ControlMachine => authority.newMachine(() => this.#follow())
     const founders = members.belonging?.adoption?.voters
     const origin = { name: controlPartition, created: 0, isTenant: false, founders }
@@ -167,7 +168,7 @@ export class ControlPlane {
 
   /** Opens the partitions of a cluster that has yet to adopt `_control`. */
   openExisting(partitions: readonly ControlPartition[]): void {
-    this.#keeper.want(partitions)
+    this.#directoryReconciler.want(partitions)
   }
 
   /** Resolves when what `_control` wants here is open, or only one partition of that. @throws why something is not. */
@@ -175,9 +176,9 @@ export class ControlPlane {
     const { members, signal } = this.#ports
     while (members.hasControl && members.version === 0)
       await pause(readyLookMs, undefined, { signal })
-    if (partition === undefined || this.#keeper.wishOf(partition) === undefined)
+    if (partition === undefined || this.#directoryReconciler.wishOf(partition) === undefined)
       await this.#following
-    await this.#keeper.settled(partition)
+    await this.#directoryReconciler.settled(partition)
     await this.#ports.host.supervisor.settled(partition)
   }
 
@@ -196,14 +197,14 @@ export class ControlPlane {
     const state = host.supervisor.get(partition)?.state
     const error =
       state === undefined
-        ? (this.#keeper.failureOf(partition) ?? this.#followError)
+        ? (this.#directoryReconciler.failureOf(partition) ?? this.#followError)
         : failureIn(state)?.error
     if (!error) return false
     return isDueToNoSpace(error) && authority.holdersOf(partition).length > 2
   }
 
   async close(): Promise<void> {
-    await this.#keeper.close()
+    await this.#directoryReconciler.close()
     await Promise.allSettled([this.#emptying])
   }
 
@@ -295,7 +296,7 @@ export class ControlPlane {
           // Of the states that have shared a write, only the last one matters.
           if (this.#writtenNumber !== number) return
           // An open partition serves clients, among them those whose revocation is still to be replayed.
-          if (members.knowsRules) this.#keeper.want(this.#heldHere(state))
+          if (members.knowsRules) this.#directoryReconciler.want(this.#heldHere(state))
         },
         (error: unknown) => {
           this.#followError = asClustorError(withDiskCode(error))

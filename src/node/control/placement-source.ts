@@ -89,7 +89,7 @@ export class PlacementSource implements StewardSource {
     return wantedMembers(state, known, configuration.incoming, this.#ports.votersMax?.())
   }
 
-  /** Every voter is noted as a holder first. Else a second move, which wants it no more, would have its keeper drop a copy that the
+  /** Every voter is noted as a holder first. Else a second move, which wants it no more, would have its directory reconciler drop a copy that the
    *  partition counts on. */
   async beforePromotion(status: PartitionStatus): Promise<void> {
     const state = this.#ports.state()

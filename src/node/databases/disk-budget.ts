@@ -82,7 +82,7 @@ export class DiskBudget {
   readonly #logVolume: Volume
   readonly #logsShareWithSnapshots: boolean
   /** Null while logs keep their spares and their usual length. */
-  #economizesUntilMs: number | null = null
+  #lowSpaceUntilMs: number | null = null
   /** Of the small writes since the last poll, and how many may come before the next measurement. */
   #small = { bytes: 0, uncheckedBytes: 0 }
   /** The values of `#progress` when the volumes were last refreshed, and when a reclaim last waited for the file system. */
@@ -180,7 +180,7 @@ export class DiskBudget {
     const hopelessBytes = this.#missingBytes(demand)
     if (hopelessBytes > Math.max(0, this.#reclaimableBytesMax() - heldBytes))
       return { kind: 'short', missingBytes: hopelessBytes }
-    if (this.spareBytes < demand.dataBytes + demand.logBytes) this.#beginEconomy()
+    if (this.spareBytes < demand.dataBytes + demand.logBytes) this.#enterLowSpaceMode()
     const isSettled = await Promise.race([
       this.#reclaim(demand, heldBytes).then(() => true),
       pause(reclaimMs, false, { ref: false }),
@@ -417,7 +417,7 @@ export class DiskBudget {
     for (const [account, claim] of this.#claims) {
       if (account.replica.isStopped || !renew(claim, account.replica)) this.#claims.delete(account)
     }
-    // The checkpoint of a resting replica can run out of space too.
+    // The checkpoint of a quiesced replica can run out of space too.
     if (this.spareBytes < plentyBytes) this.#accounts.markAll()
     const accounts = this.#accounts.takeDue()
     if (accounts.length > 0) await this.#lookAtFiles(accounts)
@@ -442,9 +442,9 @@ export class DiskBudget {
     }
     const { spareBytes } = this
     const isAnyStuck = accounts.some(isStuck) || (spareBytes === 0 && this.#isControlStuck)
-    if (isAnyStuck || spareBytes === 0) this.#beginEconomy()
-    else if (performance.now() < (this.#economizesUntilMs ?? -Infinity)) this.#economize()
-    else if (this.#economizesUntilMs !== null) this.#endEconomy()
+    if (isAnyStuck || spareBytes === 0) this.#enterLowSpaceMode()
+    else if (performance.now() < (this.#lowSpaceUntilMs ?? -Infinity)) this.#economize()
+    else if (this.#lowSpaceUntilMs !== null) this.#leaveLowSpaceMode()
     if (spareBytes < plentyBytes && this.#refreshedAt !== this.#progress) await this.#refresh()
     this.#small = { bytes: 0, uncheckedBytes: 0 }
     await (isAnyStuck ? this.#makeWayOut() : this.#refillReserves())
@@ -475,28 +475,28 @@ export class DiskBudget {
     for (const volume of this.#volumes) await volume.refill(() => this.#wantedBytes(volume))
   }
 
-  #beginEconomy(): void {
-    this.#economizesUntilMs = performance.now() + claimMs
+  #enterLowSpaceMode(): void {
+    this.#lowSpaceUntilMs = performance.now() + claimMs
     this.#economize()
   }
 
   #economize(): void {
-    invariant(this.#economizesUntilMs !== null, 'P18')
+    invariant(this.#lowSpaceUntilMs !== null, 'P18')
     const accounts = this.#accounts.running()
     const { freeBytes, reserveBytes } = this.#logVolume
     const owedBytes = this.#sharesVolume ? this.#owedBytes() : 0
     // Reads need a leader, and so an entry. That must not wait for a checkpoint that cannot have its space anyway.
     const isHopeless = reserveBytes <= startBytes && owedBytes > freeBytes
-    const economy = {
+    const limits = {
       keptFreeBytes: isHopeless ? 0 : owedBytes,
       logBytesMax: Math.max(keptFreeBytes, freeBytes / 2 / accounts.length),
     }
-    for (const { replica } of accounts) replica.snapshots.economize(economy)
+    for (const { replica } of accounts) replica.snapshots.economize(limits)
   }
 
-  #endEconomy(): void {
-    invariant(this.#economizesUntilMs !== null, 'P18')
-    this.#economizesUntilMs = null
+  #leaveLowSpaceMode(): void {
+    invariant(this.#lowSpaceUntilMs !== null, 'P18')
+    this.#lowSpaceUntilMs = null
     for (const { replica } of this.#accounts.running()) replica.snapshots.economize(null)
   }
 }

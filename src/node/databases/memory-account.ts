@@ -34,7 +34,7 @@ export class MemoryAccount {
   readonly #ports: MemoryAccountPorts
   /** A state that stays below its largest size reuses the space of deleted data. */
   #stateBytesMax = 0
-  #economizesUntilMs: number | null = null
+  #lowSpaceUntilMs: number | null = null
   #shortUntilMs: number | null = null
   #hasBeenAsked = false
 
@@ -86,7 +86,7 @@ export class MemoryAccount {
 
   /** Whether it has lately been short of space, or still is. */
   get isShort(): boolean {
-    const wasShort = this.#shortUntilMs !== null || this.#economizesUntilMs !== null
+    const wasShort = this.#shortUntilMs !== null || this.#lowSpaceUntilMs !== null
     return wasShort || this.replica.snapshots.isLogFull
   }
 
@@ -96,7 +96,7 @@ export class MemoryAccount {
     const nowMs = performance.now()
     this.#noteState()
     if (nowMs >= (this.#shortUntilMs ?? Infinity)) this.#endShortage()
-    if (nowMs >= (this.#economizesUntilMs ?? Infinity)) this.#endEconomy()
+    if (nowMs >= (this.#lowSpaceUntilMs ?? Infinity)) this.#leaveLowSpaceMode()
     const isStale = this.#hasBeenAsked && volume.isCopyOnWrite
     this.#hasBeenAsked = false
     if (isStale) await volume.refresh()
@@ -190,7 +190,7 @@ export class MemoryAccount {
     this.replica.snapshots.shortage = new ClustorError('ERR_DISK_FULL', message)
     this.#shortUntilMs = performance.now() + memoryMs
     // A majority may still admit the write, which must not take the space of this replica's snapshot.
-    this.#endEconomy()
+    this.#leaveLowSpaceMode()
     return { kind: 'short', missingBytes }
   }
 
@@ -205,12 +205,12 @@ export class MemoryAccount {
   }
 
   #economize(): void {
-    this.#economizesUntilMs = performance.now() + memoryMs
+    this.#lowSpaceUntilMs = performance.now() + memoryMs
     this.replica.snapshots.economize({ keptFreeBytes: 0, logBytesMax: Infinity })
   }
 
-  #endEconomy(): void {
-    this.#economizesUntilMs = null
+  #leaveLowSpaceMode(): void {
+    this.#lowSpaceUntilMs = null
     this.replica.snapshots.economize(null)
   }
 

@@ -27,7 +27,7 @@ import type { PeerStatus } from '../../transport/peer/transport.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
 import type { TaskGroup } from '../common/task-group.js'
-import type { Machines } from '../control/keeper.js'
+import type { Machines } from '../control/directory-reconciler.js'
 import { typedMachineOf } from '../partitions/typed-replica.js'
 import { WatchedReplicas } from '../common/watched-replicas.js'
 

@@ -273,7 +273,7 @@ export class Sleepers {
     }))
   }
 
-  /** The log of a sleeper must not vote again. The patrol wakes it for its replacement. */
+  /** The log of a sleeper must not vote again. The wake scheduler wakes it for its replacement. */
   distrust(partition: SupervisedPartition, why: string): void {
     const { sleeper, state, spec } = partition
     if (sleeper === null || state.kind === 'running' || partition.distrust !== null) return
@@ -327,7 +327,7 @@ export class Sleepers {
     }
   }
 
-  /** Leaves a tenant without a note closed while the node has no room for it, as after a restore. The patrol opens it in turn. */
+  /** Leaves a tenant without a note closed while the node has no room for it, as after a restore. The wake scheduler opens it in turn. */
   async #defer(
     partition: SupervisedPartition,
     { name, isTenant, stateMachine }: PartitionRequest,

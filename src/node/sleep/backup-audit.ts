@@ -7,7 +7,7 @@ import { PartitionBackup } from '../../snapshot/backup/partition-backup.js'
 import type { TaskGroup } from '../common/task-group.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 import type { SleepNote } from '../replicas/sleep-note.js'
-import type { Patrol } from './patrol.js'
+import type { WakeScheduler } from './wake-scheduler.js'
 
 interface AuditPorts {
   readonly config: NodeConfig
@@ -22,13 +22,13 @@ const intactPerRound = 4
 
 export class BackupAudit {
   readonly #ports: AuditPorts
-  readonly #patrol: Patrol
+  readonly #wakeScheduler: WakeScheduler
   /** The partitions that are left in this pass. */
   #pending: string[] = []
 
-  constructor(ports: AuditPorts, patrol: Patrol) {
+  constructor(ports: AuditPorts, wakeScheduler: WakeScheduler) {
     this.#ports = ports
-    this.#patrol = patrol
+    this.#wakeScheduler = wakeScheduler
   }
 
   start(): void {
@@ -44,9 +44,9 @@ export class BackupAudit {
       const name = this.#pending.pop()
       if (name === undefined) return
       const note = sleepers.noteOf(name)
-      if (note === undefined || !this.#patrol.isResponsibleFor(name, note)) continue
+      if (note === undefined || !this.#wakeScheduler.isResponsibleFor(name, note)) continue
       if (await this.#isRestorable(name, note)) intactCount += 1
-      else this.#patrol.enqueue(name)
+      else this.#wakeScheduler.enqueue(name)
     }
   }
 

@@ -6,7 +6,7 @@ import { migrationsOfCode } from '../../database/runtime/database.js'
 import { codeOf } from '../../machine/definition.js'
 import { offerOf } from '../../machine/metadata/machine-code.js'
 import type { Authority } from '../control/authority.js'
-import type { Machines } from '../control/keeper.js'
+import type { Machines } from '../control/directory-reconciler.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 
 export interface CircumstancePorts {

@@ -16,13 +16,13 @@ import type { Duty } from '../replicas/sleep-note.js'
 import { storeResults } from './closing-steps.js'
 import type { IdlePartitions, IdlePorts } from './idle-partitions.js'
 import { evictionVerdictOf, hasLastingCaller, obstacleInFiles } from './obstacles.js'
-import type { Patrol } from './patrol.js'
+import type { WakeScheduler } from './wake-scheduler.js'
 import type { SleepChannel, SleepMessage } from './sleep-messages.js'
 
 interface EvictionParts {
   readonly channel: SleepChannel
   readonly idle: Pick<IdlePartitions, 'close' | 'wakePeers'>
-  readonly patrol: Pick<Patrol, 'demand' | 'isVisiting' | 'endVisitsIf'>
+  readonly wakeScheduler: Pick<WakeScheduler, 'demand' | 'isVisiting' | 'endVisitsIf'>
 }
 
 /** What is known of one open replica. Its times are monotonic. */
@@ -99,7 +99,7 @@ export class Eviction {
   #poll(): void {
     const { host } = this.#ports
     if (!host.budget.isEnabled) return
-    this.#parts.patrol.endVisitsIf((name) => this.#waitsForAbsentVoters(name))
+    this.#parts.wakeScheduler.endVisitsIf((name) => this.#waitsForAbsentVoters(name))
     this.#makeRoom()
     const nowMs = performance.now()
     if (nowMs < this.#nextSecondMs) return
@@ -118,7 +118,7 @@ export class Eviction {
   #makeRoom(): void {
     const { budget, supervisor } = this.#ports.host
     const { demand } = supervisor.openSlots
-    const lack = 1 + demand + this.#parts.patrol.demand - budget.roomFor('work')
+    const lack = 1 + demand + this.#parts.wakeScheduler.demand - budget.roomFor('work')
     if (lack <= this.#underWay.size) return
     this.#evictOldest(lack - this.#underWay.size, idleMsMin.work)
     const waitingCount = demand - budget.roomFor('call') - this.#underWay.size
@@ -243,7 +243,7 @@ export class Eviction {
   /** Whether a caller or the work of this node needs the partition open on all its nodes. */
   #isNeeded(partition: string): boolean {
     const { sleepers, supervisor } = this.#ports.host
-    if (this.#parts.patrol.isVisiting(partition) || sleepers.isWakingForItself(partition))
+    if (this.#parts.wakeScheduler.isVisiting(partition) || sleepers.isWakingForItself(partition))
       return true
     const running = supervisor.getAwake(partition)?.running
     if (running === undefined || running.replica.isStopped) return false
@@ -252,7 +252,7 @@ export class Eviction {
 
   /** What the replica would still owe if it were closed now; null if it must stay open. */
   #dutiesOf(running: RunningPartition): readonly Duty[] | null {
-    if (this.#parts.patrol.isVisiting(running.replica.name)) return null
+    if (this.#parts.wakeScheduler.isVisiting(running.replica.name)) return null
     const status = running.replica.status()
     const verdict = this.#verdictOf(running, status)
     if (verdict === 'needed' || verdict === 'busy') return null

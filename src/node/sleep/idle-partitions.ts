@@ -16,7 +16,7 @@ import { snapshotSteps, storingSteps } from './closing-steps.js'
 import type { ClosingStep } from './closing-steps.js'
 import { evictionVerdictOf, obstacleInFiles, obstacleOf } from './obstacles.js'
 import type { ObstaclePorts } from './obstacles.js'
-import type { Patrol } from './patrol.js'
+import type { WakeScheduler } from './wake-scheduler.js'
 import type { Position, SleepChannel, SleepChannelPorts, SleepMessage } from './sleep-messages.js'
 
 export interface IdlePorts
@@ -29,7 +29,7 @@ export interface IdlePorts
 interface IdleParts {
   readonly circumstances: Circumstances
   readonly channel: SleepChannel
-  readonly patrol: Pick<Patrol, 'enqueue' | 'isVisiting'>
+  readonly wakeScheduler: Pick<WakeScheduler, 'enqueue' | 'isVisiting'>
 }
 
 /** What is known of one open replica. Its times are monotonic, except `checkedMs`. */
@@ -70,16 +70,16 @@ export class IdlePartitions {
   readonly #ports: IdlePorts
   readonly #circumstances: Circumstances
   readonly #channel: SleepChannel
-  readonly #patrol: IdleParts['patrol']
+  readonly #wakeScheduler: IdleParts['wakeScheduler']
   readonly #idleness = new WeakMap<Replica, Idleness>()
   #preparingCount = 0
 
-  constructor(ports: IdlePorts, { circumstances, channel, patrol }: IdleParts) {
+  constructor(ports: IdlePorts, { circumstances, channel, wakeScheduler }: IdleParts) {
     const { events } = ports.host.sleepers
     this.#ports = ports
     this.#circumstances = circumstances
     this.#channel = channel
-    this.#patrol = patrol
+    this.#wakeScheduler = wakeScheduler
     channel.listen((from, message) => this.#receive(from, message))
     // The others open their replicas meanwhile, and not only when the first vote is asked for.
     events.on('waking', (partition) => this.wakePeers(partition))
@@ -193,7 +193,7 @@ export class IdlePartitions {
     const canWait =
       this.#ports.host.budget.isEnabled &&
       nowMs >= service.usedMs + 2 * callMs &&
-      !this.#patrol.isVisiting(replica.name) &&
+      !this.#wakeScheduler.isVisiting(replica.name) &&
       evictionVerdictOf(subject, this.#ports) !== 'needed'
     this.wakePeers(replica.name, canWait)
   }
@@ -243,7 +243,7 @@ export class IdlePartitions {
     if (message.kind === 'wake') {
       const hasRoom = (): boolean => host.budget.roomFor('work') > host.supervisor.openSlots.demand
       if (message.canWait !== true || hasRoom()) host.sleepers.beginWake(partition, 'peer')
-      else this.#patrol.enqueue(partition)
+      else this.#wakeScheduler.enqueue(partition)
       return
     }
     if (!('term' in message)) return

@@ -9,8 +9,8 @@ import { Eviction } from './eviction.js'
 import { IdlePartitions } from './idle-partitions.js'
 import type { IdlePorts } from './idle-partitions.js'
 import { OwedWork } from './owed-work.js'
-import { Patrol } from './patrol.js'
-import type { PatrolPorts } from './patrol.js'
+import { WakeScheduler } from './wake-scheduler.js'
+import type { WakeSchedulerPorts } from './wake-scheduler.js'
 import { SleepChannel } from './sleep-messages.js'
 
 export interface Sleep {
@@ -18,7 +18,7 @@ export interface Sleep {
   readonly owed: OwedWork
 }
 
-interface SleepPorts extends IdlePorts, Omit<PatrolPorts, 'host'> {
+interface SleepPorts extends IdlePorts, Omit<WakeSchedulerPorts, 'host'> {
   readonly calls: PeerCalls
   readonly archive: Archive | null
 }
@@ -41,14 +41,14 @@ export function openSleep(ports: SleepPorts): Sleep | null {
   })
   const circumstances = new Circumstances(ports)
   const channel = new SleepChannel(ports)
-  const patrol = new Patrol(ports, circumstances)
-  const idle = new IdlePartitions(ports, { circumstances, channel, patrol })
-  const eviction = new Eviction(ports, { channel, idle, patrol })
-  for (const part of [idle, patrol, eviction]) part.start()
+  const wakeScheduler = new WakeScheduler(ports, circumstances)
+  const idle = new IdlePartitions(ports, { circumstances, channel, wakeScheduler })
+  const eviction = new Eviction(ports, { channel, idle, wakeScheduler })
+  for (const part of [idle, wakeScheduler, eviction]) part.start()
   ports.tasks.every('take snapshots of _control', controlLookMs, () => snapshotControl(ports))
   const { archive } = ports
-  if (archive !== null) new BackupAudit({ ...ports, archive }, patrol).start()
-  return { idle, owed: new OwedWork(ports, eviction, patrol) }
+  if (archive !== null) new BackupAudit({ ...ports, archive }, wakeScheduler).start()
+  return { idle, owed: new OwedWork(ports, eviction, wakeScheduler) }
 }
 
 /** A start opens no sleeper, so replaying their creations would be much of its work. */

@@ -1,4 +1,4 @@
-/** The work that closed tenants still owe: for the reports, and for a node that stops. The patrol resumes it. */
+/** The work that closed tenants still owe: for the reports, and for a node that stops. The wake scheduler resumes it. */
 import { ClustorError } from '../../base/errors.js'
 import type { UploadDeadline } from '../../replica/snapshots/upload-deadline.js'
 import { asClustorError } from '../../replica/stop-errors.js'
@@ -7,7 +7,7 @@ import type { Archive } from '../../snapshot/backup/archive.js'
 import type { OwedWorkFacts } from '../../telemetry/facts.js'
 import type { Eviction } from './eviction.js'
 import type { IdlePorts } from './idle-partitions.js'
-import type { Patrol } from './patrol.js'
+import type { WakeScheduler } from './wake-scheduler.js'
 
 interface OwedPorts extends Pick<IdlePorts, 'config' | 'host' | 'tasks' | 'onProblem'> {
   readonly archive: Archive | null
@@ -20,16 +20,16 @@ const namedMax = 5
 export class OwedWork {
   readonly #ports: OwedPorts
   readonly #eviction: Pick<Eviction, 'evict'>
-  readonly #patrol: Pick<Patrol, 'lateTimers'>
+  readonly #wakeScheduler: Pick<WakeScheduler, 'lateTimers'>
 
   constructor(
     ports: OwedPorts,
     eviction: Pick<Eviction, 'evict'>,
-    patrol: Pick<Patrol, 'lateTimers'>,
+    wakeScheduler: Pick<WakeScheduler, 'lateTimers'>,
   ) {
     this.#ports = ports
     this.#eviction = eviction
-    this.#patrol = patrol
+    this.#wakeScheduler = wakeScheduler
   }
 
   /** One row for each duty, with the partition that has owed it for longest. */
@@ -42,7 +42,8 @@ export class OwedWork {
     }
     for (const [partition, { duties, sinceMs }] of this.#ports.host.sleepers.owing())
       for (const duty of duties) add(duty, partition, sinceMs)
-    for (const [partition, dueMs] of this.#patrol.lateTimers()) add('timer', partition, dueMs)
+    for (const [partition, dueMs] of this.#wakeScheduler.lateTimers())
+      add('timer', partition, dueMs)
     return [...rows.values()]
   }
 

@@ -46,7 +46,7 @@ export interface SnapshotPorts extends TransferPorts, CutPorts, CapturePorts {
 }
 
 /** The limits of a log whose disk is short of space. */
-interface LogEconomy {
+interface LowSpaceLimits {
   /** What new segments must leave free. */
   readonly keptFreeBytes: number
   /** A snapshot is due after so much log. */
@@ -62,8 +62,8 @@ const retryMs = 10_000
 const recutMs = 2_000
 /** After a copy, so that whoever has asked for it still finds it to be the newest snapshot. */
 const copyKeptMs = 5_000
-/** With what it keeps before its snapshot, a log may take so many times `LogEconomy.logBytesMax`. */
-const economyExcess = 1.5
+/** With what it keeps before its snapshot, a log may take so many times `LowSpaceLimits.logBytesMax`. */
+const lowSpaceExcess = 1.5
 /** Such a log waits up to a second for its followers before it is cut. */
 const followerWaitMs = 20
 const followerWaitCountMax = 50
@@ -88,7 +88,7 @@ export class Snapshots {
   readonly #scrub: SnapshotScrub
   readonly #capture: StateCapture
   #pausedFor: string | null = null
-  #economy: LogEconomy | null = null
+  #lowSpaceLimits: LowSpaceLimits | null = null
   #reclaimCount = 0
   #abort = new AbortController()
   readonly #startMs: number
@@ -263,9 +263,9 @@ export class Snapshots {
   }
 
   /** @internal Keeps the log as small as possible, until it is called with null. */
-  economize(economy: LogEconomy | null): void {
-    this.#economy = economy
-    this.#log.economize?.(economy?.keptFreeBytes ?? null)
+  economize(limits: LowSpaceLimits | null): void {
+    this.#lowSpaceLimits = limits
+    this.#log.economize?.(limits?.keptFreeBytes ?? null)
   }
 
   /** @internal See ReplicaLog. */
@@ -412,7 +412,10 @@ export class Snapshots {
   get #logBytesMax(): number {
     const { snapshotLogBytes } = this.#settings
     const share = { ample: 1, short: 1 / 8, full: 1 / 512 }[this.#diskState]
-    const wantedBytes = Math.min(share * snapshotLogBytes, this.#economy?.logBytesMax ?? Infinity)
+    const wantedBytes = Math.min(
+      share * snapshotLogBytes,
+      this.#lowSpaceLimits?.logBytesMax ?? Infinity,
+    )
     const worth = Math.max(wantedBytes, this.#store.newest?.bytes ?? 0)
     const stateBytes = Math.max(this.#machine.stateBytes ?? 0, this.#store.newest?.bytes ?? 0)
     return Math.min(this.#share.dueBytes(snapshotLogBytes, stateBytes), worth)
@@ -421,14 +424,14 @@ export class Snapshots {
   get #diskState(): DiskState {
     const wasRefused = isNoSpaceCode(this.#lastError?.code) || this.transfers.lacksSpace
     if (wasRefused || this.shortage !== null || this.#ports.isLogFull()) return 'full'
-    return this.#exceedsEconomy || this.#ports.disk?.isShort === true ? 'short' : 'ample'
+    return this.#exceedsLowSpaceLimits || this.#ports.disk?.isShort === true ? 'short' : 'ample'
   }
 
   /** Until then, the log keeps what lagging members and the backup need. */
-  get #exceedsEconomy(): boolean {
-    if (this.#economy === null) return false
+  get #exceedsLowSpaceLimits(): boolean {
+    if (this.#lowSpaceLimits === null) return false
     const usedBytes = this.#log.status().diskBytes - this.tailFreeBytes
-    return this.#reclaimCount > 0 || usedBytes > economyExcess * this.#economy.logBytesMax
+    return this.#reclaimCount > 0 || usedBytes > lowSpaceExcess * this.#lowSpaceLimits.logBytesMax
   }
 
   #lookAfterDisk(nowMs: number): void {
@@ -454,11 +457,11 @@ export class Snapshots {
     await this.#cut()
   }
 
-  /** A log that economizes keeps nothing for lagging members, whose disks may have no room for a copy either. */
+  /** A log in low-space mode keeps nothing for lagging members, whose disks may have no room for a copy either. */
   async #cut(): Promise<void> {
     const index = this.#store.newest?.index ?? 0
     for (let count = 0; count < followerWaitCountMax; count++) {
-      if (this.#economy === null || !this.#ports.isStreamingBelow(index)) break
+      if (this.#lowSpaceLimits === null || !this.#ports.isStreamingBelow(index)) break
       await pause(followerWaitMs)
     }
     await this.#cutter.cut()

@@ -109,7 +109,7 @@ export interface PartitionStatus {
   readonly replacedLeader?: ReplacedLeader
   /** Whether it withholds its vote, because its log was lost and is not back yet. */
   readonly abstains: boolean
-  /** Whether the partition is idle and silent, until something happens (option quiesceMs). */
+  /** Whether the partition is idle and sends no heartbeats (option quiesceMs). */
   readonly quiesced: boolean
   /** Whether it answers linearizable reads by its lease, without asking anybody (option leaseMs). */
   readonly leaseHeld: boolean

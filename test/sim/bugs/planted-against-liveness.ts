@@ -20,7 +20,11 @@ export const livenessBugs: readonly PlantedBug[] = [
     text: 'spec.name === (name ?? spec.name)',
     replacement: 'true',
     also: [
-      { file: 'node/control/keeper.js', text: 'name === (partition ?? name)', replacement: 'true' },
+      {
+        file: 'node/control/directory-reconciler.js',
+        text: 'name === (partition ?? name)',
+        replacement: 'true',
+      },
     ],
   },
   {

@@ -5,7 +5,7 @@ import test from 'ava'
 
 import { firstPartition } from '../../src/control-plane/apply-partition.js'
 import { KeyValueMachine } from '../../src/key-value/machine.js'
-import { Keeper } from '../../src/node/control/keeper.js'
+import { DirectoryReconciler } from '../../src/node/control/directory-reconciler.js'
 import { Trash } from '../../src/node/replicas/copies.js'
 import type { HeldPartitions } from '../../src/node/members/node-file.js'
 import { OpenSlots } from '../../src/node/partitions/open-slots.js'
@@ -32,15 +32,15 @@ class Directory {
     this.#path = path
   }
 
-  /** The keeper of a new process. @param fails whether a step, counted from 0, does not happen. */
-  keeper(fails: (step: number) => boolean = () => false): Keeper {
+  /** The directory reconciler of a new process. @param fails whether a step, counted from 0, does not happen. */
+  reconciler(fails: (step: number) => boolean = () => false): DirectoryReconciler {
     const trash = new Trash(this.#path)
     let [count, isOpen] = [0, false]
     const step = async (act: () => unknown): Promise<void> => {
       if (fails(count++)) throw new Error('the disk says no')
       await act()
     }
-    return new Keeper({
+    return new DirectoryReconciler({
       machines: { 'key-value': () => new KeyValueMachine() },
       trash: {
         put: (creation) => step(() => trash.put(creation)),
@@ -75,10 +75,13 @@ class Directory {
   }
 }
 
-async function keep(keeper: Keeper, created: number): Promise<Keeper> {
-  keeper.want(orders(created))
-  await keeper.settled()
-  return keeper
+async function keep(
+  reconciler: DirectoryReconciler,
+  created: number,
+): Promise<DirectoryReconciler> {
+  reconciler.want(orders(created))
+  await reconciler.settled()
+  return reconciler
 }
 
 const steps = ['closing', 'trashing', 'forgetting', 'noting', 'restoring', 'opening']
@@ -90,15 +93,15 @@ for (const [at, name] of steps.entries()) {
       [3, 2],
     ] as const) {
       const directory = new Directory(temporaryDirectory(t))
-      await keep(await keep(directory.keeper(), 2), 3)
+      await keep(await keep(directory.reconciler(), 2), 3)
       await t.throwsAsync(
         keep(
-          directory.keeper((step) => step >= at),
+          directory.reconciler((step) => step >= at),
           2,
         ),
       )
 
-      await keep(await keep(directory.keeper(), first), second)
+      await keep(await keep(directory.reconciler(), first), second)
 
       t.like(directory, { creation: second })
       t.deepEqual([directory.begun, directory.mistaken], [[2, 3], []])
@@ -107,9 +110,9 @@ for (const [at, name] of steps.entries()) {
 
   test(`a failure of ${name} is told, mixes no files, and is tried again`, async (t) => {
     const directory = new Directory(temporaryDirectory(t))
-    await keep(directory.keeper(), 2)
-    const keeper = directory.keeper((step) => step === at)
-    await t.throwsAsync(keep(keeper, 3), { code: 'ERR_IO' })
+    await keep(directory.reconciler(), 2)
+    const reconciler = directory.reconciler((step) => step === at)
+    await t.throwsAsync(keep(reconciler, 3), { code: 'ERR_IO' })
 
     while (directory.creation !== 3) await pause(20)
 
@@ -120,7 +123,7 @@ for (const [at, name] of steps.entries()) {
 test('a partition waits neither for one that hangs nor for one that fails', async (t) => {
   const opened = new Set<string>()
   let held: HeldPartitions = {}
-  const keeper = new Keeper({
+  const reconciler = new DirectoryReconciler({
     machines: { 'key-value': () => new KeyValueMachine() },
     trash: new Trash(temporaryDirectory(t)),
     held: () => held,
@@ -136,23 +139,23 @@ test('a partition waits neither for one that hangs nor for one that fails', asyn
     onProblem: () => undefined,
   })
   const want = (...names: string[]): void =>
-    keeper.want(
+    reconciler.want(
       names.map((name) => firstPartition({ name, machine: 'key-value', created: 2, founders: [] })),
     )
 
   want('hangs', 'fails', 'first')
-  await keeper.settled('first')
+  await reconciler.settled('first')
   want('hangs', 'fails', 'second')
-  await Promise.all([keeper.settled('first'), keeper.settled('second')])
+  await Promise.all([reconciler.settled('first'), reconciler.settled('second')])
 
   t.deepEqual([...opened], ['second'])
   t.deepEqual(Object.keys(held), ['hangs', 'fails', 'second'])
-  await t.throwsAsync(keeper.settled('fails'), { code: 'ERR_IO' })
+  await t.throwsAsync(reconciler.settled('fails'), { code: 'ERR_IO' })
 })
 
 test('the trash keeps files for a day, and no longer', async (t) => {
   const path = temporaryDirectory(t)
-  await keep(await keep(new Directory(path).keeper(), 2), 3)
+  await keep(await keep(new Directory(path).reconciler(), 2), 3)
   const left = async (hours: number): Promise<number> => {
     await new Trash(path).empty(Date.now() + hours * 3_600_000, () => Promise.resolve(true))
     return readdirSync(join(path, 'trash')).length

@@ -13,8 +13,8 @@ import { mayPass } from '../replicas/stop-causes.js'
 /** The machines that a node can run, by kind. */
 export type Machines = Readonly<Record<string, MachineFactory>>
 
-/** What a keeper needs from its node. */
-export interface KeeperPorts {
+/** What a directory reconciler needs from its node. */
+export interface DirectoryReconcilerPorts {
   readonly trash: Pick<Trash, 'put' | 'restore'>
   readonly machines: Machines
   /** Which creation of each partition the directories here belong to, durably. */
@@ -43,8 +43,8 @@ const builtInMachines: Machines = { [lockMachine]: () => new KeyValueMachine() }
  *
  *  A directory is noted before it appears and forgotten after it is gone. So whenever the process dies, the next one knows which
  *  creation each directory belongs to, and never gives the files of a deleted partition to a new one of its name. */
-export class Keeper {
-  readonly #ports: KeeperPorts
+export class DirectoryReconciler {
+  readonly #ports: DirectoryReconcilerPorts
   readonly #wanted = new Map<string, ControlPartition>()
   /** The last wish; null before the first. */
   #list: readonly ControlPartition[] | null = null
@@ -53,7 +53,7 @@ export class Keeper {
   readonly #failures = new Map<string, Failure>()
   #isClosed = false
 
-  constructor(ports: KeeperPorts) {
+  constructor(ports: DirectoryReconcilerPorts) {
     this.#ports = ports
   }
 

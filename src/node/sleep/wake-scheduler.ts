@@ -11,7 +11,7 @@ import type { PartitionHost } from '../partitions/partition-host.js'
 import type { SleepNote } from '../replicas/sleep-note.js'
 import type { Circumstances } from './circumstances.js'
 
-export interface PatrolPorts {
+export interface WakeSchedulerPorts {
   readonly config: NodeConfig
   readonly tasks: TaskGroup
   readonly members: ClusterMembers
@@ -28,7 +28,7 @@ const surveyMs = 1_000
 const staggerMs = 500
 /** The first member wakes this long before a timer. */
 const earlyMs = 1_000
-/** Partitions that are awake for the patrol at one time. Timers and the partitions that programs use are not counted. */
+/** Partitions that are awake for the wake scheduler at one time. Timers and the partitions that programs use are not counted. */
 const visitsMax = 16
 /** Near the limit, it visits one partition for so many descriptors of the limit. */
 const descriptorsPerVisit = 128
@@ -41,8 +41,8 @@ const crowdedVisitMsMax = 300_000
 /** A timer that has waited this long for room is reported. */
 const lateMs = 5_000
 
-export class Patrol {
-  readonly #ports: PatrolPorts
+export class WakeScheduler {
+  readonly #ports: WakeSchedulerPorts
   readonly #circumstances: Circumstances
   /** When to wake each partition that has a timer, by the wall clock. */
   readonly #alarms = new Map<string, number>()
@@ -58,7 +58,7 @@ export class Patrol {
   readonly #fresh = new Set<string>()
   #surveyed = { basis: '', atMs: -Infinity, nextCheckMs: Infinity }
 
-  constructor(ports: PatrolPorts, circumstances: Circumstances) {
+  constructor(ports: WakeSchedulerPorts, circumstances: Circumstances) {
     this.#ports = ports
     this.#circumstances = circumstances
     ports.host.sleepers.events.on('asleep', (name) => {
@@ -74,7 +74,7 @@ export class Patrol {
     this.#ports.tasks.every('wake sleeping partitions', lookMs, () => this.#look())
   }
 
-  /** Wakes a partition as soon as few others are awake for the patrol. */
+  /** Wakes a partition as soon as few others are awake for the wake scheduler. */
   enqueue(name: string): void {
     if (!this.#waiting.has(name)) this.#waiting.set(name, performance.now())
   }
